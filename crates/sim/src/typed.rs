@@ -279,7 +279,7 @@ impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
     }
 
     fn count_steps(&self, reader: &Reader<A>) -> Bytes {
-        succeeded(&reader.steps(), &mut Vec::new()).expect("it is a number")
+        succeeded(&reader.steps()).expect("it is a number")
     }
 
     fn cursor(&self, reader: &Reader<A>, topic: &[u8], after: Option<u64>) -> Cursor {

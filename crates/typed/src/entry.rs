@@ -2,7 +2,7 @@
 
 use crate::encoding::{decode_tolerantly, encode};
 use crate::error::CallError;
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -165,15 +165,42 @@ impl<'a> Entry<'a> {
 const VALUE: u8 = 0;
 const ERROR: u8 = 1;
 
-/// Encodes a result with a value. `buffer` is reused between calls.
-pub fn succeeded(value: &impl Serialize, buffer: &mut Vec<u8>) -> Result<Bytes, String> {
-    buffer.clear();
-    buffer.push(VALUE);
-    encode(value, buffer)?;
-    if buffer.len() < 64 << 10 {
-        return Ok(Bytes::copy_from_slice(buffer));
+/// Small results share blocks of this size, because other threads free them, which is slow. A result that a session keeps also
+/// keeps its block.
+const BLOCK_BYTES: usize = 256;
+
+/// The memory that the results of a batch reuse.
+#[derive(Default)]
+pub(crate) struct ResultBuffers {
+    encoded: Vec<u8>,
+    block: BytesMut,
+}
+
+/// Encodes a result with a value.
+pub fn succeeded(value: &impl Serialize) -> Result<Bytes, String> {
+    succeeded_in(value, &mut ResultBuffers::default())
+}
+
+pub(crate) fn succeeded_in(
+    value: &impl Serialize,
+    buffers: &mut ResultBuffers,
+) -> Result<Bytes, String> {
+    let ResultBuffers { encoded, block } = buffers;
+    let is_first = encoded.is_empty();
+    encoded.clear();
+    encoded.push(VALUE);
+    encode(value, encoded)?;
+    if !is_first && encoded.len() <= BLOCK_BYTES / 4 {
+        if block.capacity() < encoded.len() {
+            *block = BytesMut::with_capacity(BLOCK_BYTES);
+        }
+        block.extend_from_slice(encoded);
+        return Ok(block.split().freeze());
     }
-    Ok(std::mem::take(buffer).into_boxed_slice().into())
+    if encoded.len() < 64 << 10 {
+        return Ok(Bytes::copy_from_slice(encoded));
+    }
+    Ok(std::mem::take(encoded).into_boxed_slice().into())
 }
 
 /// Encodes a result with an error.

@@ -14,6 +14,12 @@ use driftless_machine::Snapshot;
 use parking_lot::Mutex;
 use std::io;
 use std::sync::Arc;
+use std::thread;
+
+/// The second state of a smaller snapshot is not worth a thread.
+const OWN_THREAD_FROM_BYTES: usize = 1 << 20;
+/// glibc shrinks a heap only when a block of at least 64 KiB is freed. Blocks of 128 KiB may be outside the heap.
+const LARGE_BLOCK_BYTES: usize = 96 << 10;
 
 /// Makes a frozen copy.
 pub(crate) type MakeCopy<A> = fn(&Replica<A>) -> Replica<A>;
@@ -89,12 +95,31 @@ impl<A: App> Freeze<A> {
                 Stage::Requested(_) | Stage::Read => unreachable!("it is captured, and read once"),
             };
             if self.purpose == Purpose::Snapshot {
-                Replica::<A>::decode_again(&content, summary)?;
+                check::<A>(&content, summary)?;
             }
             Ok(content)
         });
         content.and_then(|it| it).map_err(|why: String| unstorable::<A>(&why))
     }
+}
+
+/// Decodes a snapshot into a second state, and gives the memory of that state back to the system.
+///
+/// Allocators cache some freed blocks for each thread, and one such block keeps the whole heap below it. So the state
+/// lives on a thread that ends, and a large block of the same heap is freed after that.
+fn check<A: App>(snapshot: &[u8], summary: Summary) -> Result<(), String> {
+    let decode = || catching(|| Replica::<A>::decode_again(snapshot, summary).map(drop))?;
+    if snapshot.len() < OWN_THREAD_FROM_BYTES {
+        return decode();
+    }
+    thread::scope(|scope| {
+        let with_block = || (Vec::<u8>::with_capacity(LARGE_BLOCK_BYTES), decode());
+        match thread::Builder::new().name("snapshot-check".into()).spawn_scoped(scope, with_block) {
+            Ok(checking) => checking.join().expect("it catches panics").1,
+            // WebAssembly has no threads.
+            Err(_) => decode(),
+        }
+    })
 }
 
 struct Frozen<A: App> {

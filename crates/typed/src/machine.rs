@@ -72,7 +72,7 @@ impl<A: App> Typed<A> {
         let mut machine = Self::new();
         machine.reader.answer_query = Some(|app, query, time| {
             let answer = app.query_at(decode_request(query)?, time);
-            succeeded(&answer, &mut Vec::new())
+            succeeded(&answer)
                 .map_err(|why| CallError::Refused(format!("the answer cannot be encoded: {why}")))
         });
         machine

@@ -4,7 +4,7 @@ use crate::agenda::{Agenda, TimerId, micros};
 use crate::app::{App, Context};
 use crate::encoding::{Summary, decode_strictly, decode_tolerantly};
 use crate::encoding::{encode_checked, encode_summarized, fingerprint, summarize};
-use crate::entry::{ClientAddress, Entry, FORMAT, Origin, failed, succeeded};
+use crate::entry::{ClientAddress, Entry, FORMAT, Origin, ResultBuffers, failed, succeeded_in};
 use crate::error::CallError;
 use crate::feed::{Emitted, Feed};
 use crate::panics::{applying, catching};
@@ -65,14 +65,14 @@ pub(crate) struct Output<'a, A> {
     /// `None` if the events are not needed.
     pub(crate) feed: Option<&'a Feed>,
     pub(crate) inspect: Option<&'a Inspect<A>>,
-    buffer: Vec<u8>,
+    buffers: ResultBuffers,
 }
 
 impl<A> Output<'_, A> {
     pub(crate) fn new(commands: usize, is_checked: bool) -> Self {
         let (replies, hash) = (Vec::with_capacity(commands), is_checked.then_some(0));
-        let (feed, inspect, buffer) = Default::default();
-        Self { replies, reply_bytes_left: usize::MAX, hash, feed, inspect, buffer }
+        let (feed, inspect, buffers) = Default::default();
+        Self { replies, reply_bytes_left: usize::MAX, hash, feed, inspect, buffers }
     }
 }
 
@@ -146,7 +146,7 @@ impl<A: App> Replica<A> {
                 // A later version may have removed a field.
                 let command = decode::<A, _>("command", command, writer, writer >= A::VERSION)?;
                 let reply = self.step(command, (None, origin), output)?;
-                let result = succeeded(&reply, &mut output.buffer).unwrap_or_else(|why| {
+                let result = succeeded_in(&reply, &mut output.buffers).unwrap_or_else(|why| {
                     failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}")))
                 });
                 origin.inspect(|origin| self.sessions.record(*origin, result.clone()));
@@ -163,17 +163,17 @@ impl<A: App> Replica<A> {
                     // Random, so that a request for another cluster finds no session here.
                     let id = self.agenda.random();
                     if self.sessions.open(id, now_us, timeout_us, is_plain) {
-                        return succeeded(&id, &mut output.buffer);
+                        return succeeded_in(&id, &mut output.buffers);
                     }
                 }
             }
             Entry::Begin { writer, state } => {
                 self.begin(writer, state)?;
-                succeeded(&(), &mut output.buffer)
+                succeeded_in(&(), &mut output.buffers)
             }
             Entry::Announce(address) => {
                 self.addresses.insert(address.member, address);
-                succeeded(&(), &mut output.buffer)
+                succeeded_in(&(), &mut output.buffers)
             }
         }
     }

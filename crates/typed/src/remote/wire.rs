@@ -60,7 +60,7 @@ pub(super) struct Welcome {
 
 /// The frame with which a host answers a hello that it passes to no member.
 pub(super) fn welcome_frame(welcome: &Welcome) -> Vec<u8> {
-    answer_to_hello(&succeeded(welcome, &mut Vec::new()).expect("it has numbers and texts"))
+    answer_to_hello(&succeeded(welcome).expect("it has numbers and texts"))
 }
 
 /// The frame with which a host refuses a hello.

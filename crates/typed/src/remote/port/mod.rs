@@ -370,7 +370,7 @@ impl Port {
             checks_marks: true,
             is_elsewhere: false,
         };
-        succeeded(&welcome, &mut Vec::new()).expect("it has numbers and texts")
+        succeeded(&welcome).expect("it has numbers and texts")
     }
 
     /// Sends an error, and ends the connection.
@@ -506,7 +506,7 @@ fn too_large(what: &str, result: &Bytes) -> Option<String> {
 }
 
 fn delivered(delivery: &Delivery) -> Bytes {
-    succeeded(delivery, &mut Vec::new()).expect("it has a number and bytes")
+    succeeded(delivery).expect("it has a number and bytes")
 }
 
 /// The members that listen for clients, with their addresses.
