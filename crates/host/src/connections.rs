@@ -29,6 +29,8 @@ pub(crate) struct Connections {
     all: BTreeMap<LinkId, Connection>,
     /// The connections on which channels to a host can be opened.
     outbound: BTreeMap<NodeId, LinkId>,
+    /// The number of connections that have ended.
+    ended: u64,
     own: OwnStatus,
     last_tick_at: Time,
     election_timeout_us: u64,
@@ -74,6 +76,7 @@ impl Connections {
         Self {
             all: BTreeMap::new(),
             outbound: BTreeMap::new(),
+            ended: 0,
             own: OwnStatus::default(),
             last_tick_at: Time(0),
             election_timeout_us,
@@ -97,8 +100,13 @@ impl Connections {
 
     /// Forgets a connection, and returns its host.
     pub(crate) fn remove(&mut self, link: LinkId) -> Option<NodeId> {
+        self.ended += 1;
         self.outbound.retain(|_, outbound| *outbound != link);
         self.all.remove(&link)?.host
+    }
+
+    pub(crate) fn ended(&self) -> u64 {
+        self.ended
     }
 
     pub(crate) fn is_open(&self, link: LinkId) -> bool {

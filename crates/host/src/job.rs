@@ -3,7 +3,7 @@
 use crate::calls::CallId;
 use crate::directory::Slot;
 use crate::files::GroupDisk;
-use crate::machine::{Applied, Machine};
+use crate::machine::{Applied, Applying, Machine};
 use crate::panics::catch_panic;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::Durable;
@@ -24,7 +24,12 @@ pub struct Job {
     pub kind: JobKind,
     /// Its member.
     pub slot: Slot,
-    work: Box<dyn FnOnce() -> Outcome + Send>,
+    work: Work,
+}
+
+enum Work {
+    Apply(Applying),
+    Files(Box<dyn FnOnce() -> Outcome + Send>),
 }
 
 /// The result of a [`Job`].
@@ -73,17 +78,21 @@ pub(crate) enum FilesOutcome {
 }
 
 impl Job {
-    pub(crate) fn new(
-        kind: JobKind,
-        slot: Slot,
-        work: impl FnOnce() -> Outcome + Send + 'static,
-    ) -> Self {
-        Self { kind, slot, work: Box::new(work) }
+    pub(crate) fn apply(slot: Slot, apply: Applying) -> Self {
+        Self { kind: JobKind::Apply, slot, work: Work::Apply(apply) }
+    }
+
+    pub(crate) fn files(slot: Slot, work: impl FnOnce() -> Outcome + Send + 'static) -> Self {
+        Self { kind: JobKind::Files, slot, work: Work::Files(Box::new(work)) }
     }
 
     /// Does the work. A panic stops only the member.
     pub fn run(self) -> JobDone {
-        JobDone { slot: self.slot, outcome: catch_panic(self.work).unwrap_or_else(Outcome::Failed) }
+        let work = || match self.work {
+            Work::Apply(apply) => Outcome::Member(MemberOutcome::Applied(apply())),
+            Work::Files(work) => work(),
+        };
+        JobDone { slot: self.slot, outcome: catch_panic(work).unwrap_or_else(Outcome::Failed) }
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::directory::{Command, DIRECTORY, GroupRecord, Placement, Slot, State, host_of};
 use crate::files::Files;
-use crate::job::{Job, JobKind, Outcome};
+use crate::job::{Job, Outcome};
 use crate::log::{LogTask, StoredMember};
 use crate::machine::Machine;
 use crate::member::Member;
@@ -113,7 +113,7 @@ impl Placements {
             let durable = machine.open();
             Outcome::Opened { machine, durable }
         };
-        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, placement.slot, open)));
+        shared.actions.push(HostAction::Run(Job::files(placement.slot, open)));
     }
 
     /// Creates the member of `group`, whose state machine is open.
@@ -227,7 +227,7 @@ impl Placements {
             }
             Outcome::Erased
         };
-        shared.actions.push(HostAction::Run(Job::new(JobKind::Files, slot, erase)));
+        shared.actions.push(HostAction::Run(Job::files(slot, erase)));
     }
 
     fn create_node(

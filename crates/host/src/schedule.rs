@@ -94,6 +94,10 @@ impl Schedule {
         Some(group)
     }
 
+    pub(crate) fn is_waking(&self, group: GroupId) -> bool {
+        self.waking.contains_key(&group)
+    }
+
     /// The group has a leader, or cannot get one. Another group may wake in its place.
     pub(crate) fn settled(&mut self, group: GroupId) {
         self.waking.remove(&group);
@@ -142,7 +146,7 @@ impl Schedule {
 ///
 /// # Invariants
 ///
-/// If there is a deadline, there is a timer that is not later.
+/// If there is a deadline, there is a timer that is not later, or that timer has just fired.
 #[derive(Debug, Default)]
 pub(crate) struct Alarm {
     deadline: Option<Time>,
@@ -160,13 +164,17 @@ impl Alarm {
         }
     }
 
+    pub(crate) fn is_due(&self, now: Time) -> bool {
+        self.deadline.is_some_and(|deadline| deadline <= now)
+    }
+
     /// A timer of this member has fired. Returns whether the member needs a turn now.
     pub(crate) fn fire(&mut self, timer: Timer, now: Time, schedule: &mut Schedule) -> bool {
         if self.timer_at != Some(timer.at) {
             return false;
         }
         self.timer_at = None;
-        let Some(deadline) = self.deadline.take() else { return false };
+        let Some(deadline) = self.deadline else { return false };
         assert!(timer.at <= deadline, "a timer was later than its deadline");
         if deadline > now {
             self.set(timer.group, Some(deadline), schedule);

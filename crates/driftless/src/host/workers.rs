@@ -20,7 +20,7 @@ pub(super) struct Workers {
     /// The metrics of the disk and the links.
     pub(super) counters: Arc<Counters>,
     log: LogThread,
-    apply_pool: Pool,
+    apply_pool: Pool<Job>,
     /// Snapshots can take minutes, so they must not occupy the threads that apply commands.
     file_pool: Pool,
     /// Abandons the snapshots that are being saved, so that the host stops soon.
@@ -43,7 +43,9 @@ impl Workers {
             counters.clone(),
             threads,
         )?;
-        let apply_pool = Pool::start(&format!("apply-{host}"), threads)?;
+        let results = inbox.clone();
+        let apply_pool =
+            Pool::start_with(&format!("apply-{host}"), threads, move |job| run_job(job, &results))?;
         let file_pool = Pool::start(&format!("snapshots-{host}"), threads)?;
         Ok(Self {
             inbox,
@@ -63,20 +65,14 @@ impl Workers {
     }
 
     /// Passes the jobs of a turn to their pools, which run them in any order.
-    pub(super) fn submit_jobs(&self, jobs: Vec<Job>) {
-        let mut apply_work = Vec::new();
-        let mut file_work = Vec::new();
-        for job in jobs {
-            let kind = job.kind;
+    pub(super) fn submit_jobs(&self, mut jobs: Vec<Job>) {
+        let mut file_work: Vec<Work> = Vec::new();
+        for job in jobs.extract_if(.., |job| job.kind == JobKind::Files) {
             let inbox = self.inbox.clone();
-            let work: Work = Box::new(move || run_job(job, &inbox));
-            match kind {
-                JobKind::Apply => apply_work.push(work),
-                JobKind::Files => file_work.push(work),
-            }
+            file_work.push(Box::new(move || run_job(job, &inbox)));
         }
-        if !apply_work.is_empty() {
-            self.apply_pool.queue().submit(apply_work);
+        if !jobs.is_empty() {
+            self.apply_pool.queue().submit(jobs);
         }
         if !file_work.is_empty() {
             self.file_pool.queue().submit(file_work);

@@ -38,10 +38,12 @@ impl Clients {
     }
 }
 
-/// The answers of this turn that other runtimes deliver.
+/// The answers of this turn.
 #[derive(Default)]
 pub(crate) struct Answers {
     batches: Vec<(runtime::Handle, Batch)>,
+    /// The answers without a runtime. They are sent together too, so that a thread with many clients wakes less often.
+    direct: Batch,
     /// The mailboxes that have new answers.
     mailboxes: Vec<Arc<Mailbox>>,
     /// The time of the first answer since the last flush, which all share.
@@ -49,7 +51,7 @@ pub(crate) struct Answers {
 }
 
 impl Answers {
-    /// Sends the answer now, or with the next [`Answers::flush`].
+    /// Sends the answer with the next [`Answers::flush`].
     pub(crate) fn send(&mut self, clients: Clients, answer: Answer) {
         match clients {
             Clients::One(client) => self.send_to(client, answer),
@@ -73,7 +75,7 @@ impl Answers {
             }
         };
         let answer = (answer, *self.now.get_or_insert_with(Instant::now));
-        let Some(runtime) = runtime else { return drop(channel.send(answer)) };
+        let Some(runtime) = runtime else { return self.direct.0.push((channel, answer)) };
         match self.batches.iter_mut().find(|(known, _)| known.id() == runtime.id()) {
             Some((_, batch)) => batch.0.push((channel, answer)),
             None => self.batches.push((runtime, Batch(vec![(channel, answer)]))),
@@ -83,6 +85,7 @@ impl Answers {
     /// Passes each batch to its runtime.
     pub(crate) fn flush(&mut self) {
         self.now = None;
+        self.direct.send();
         self.mailboxes.drain(..).for_each(|mailbox| mailbox.flush());
         for (runtime, batch) in self.batches.drain(..) {
             runtime.spawn(async move { drop(batch) });
@@ -91,10 +94,17 @@ impl Answers {
 }
 
 /// Sends its answers when it is dropped, so that none is lost if the runtime has shut down.
+#[derive(Default)]
 struct Batch(Vec<(oneshot::Sender<Answered>, Answered)>);
 
 impl Drop for Batch {
     fn drop(&mut self) {
+        self.send();
+    }
+}
+
+impl Batch {
+    fn send(&mut self) {
         for (channel, answer) in self.0.drain(..) {
             // The client may have stopped waiting.
             let _ = channel.send(answer);
@@ -129,7 +139,9 @@ mod tests {
         assert!(answered[1].try_recv().is_err());
 
         // Without a runtime, an answer goes to its client directly.
-        assert_eq!(answer(&mut answers, None).try_recv().unwrap().0, Answer::ReadReady);
+        let mut direct = answer(&mut answers, None);
+        answers.flush();
+        assert_eq!(direct.try_recv().unwrap().0, Answer::ReadReady);
     }
 
     #[test]

@@ -65,7 +65,7 @@ impl HostCore {
         }
         let deadline = member.end_turn(&mut self.shared);
         member.alarm.set(group, deadline, &mut self.schedule);
-        if member.is_settled() {
+        if self.schedule.is_waking(group) && member.is_settled() {
             self.schedule.settled(group);
         }
         if member.wants_to_balance() {

@@ -5,7 +5,7 @@ use super::exports::EXPORT_TOKENS;
 use super::{Member, Phase};
 use crate::catch_up::{Read, ReadJob};
 use crate::directory::host_of;
-use crate::job::{Job, JobKind, MemberOutcome, Outcome};
+use crate::job::Job;
 use crate::log::LogTask;
 use crate::panics::catch_panic;
 use crate::port::HostAction;
@@ -130,8 +130,7 @@ impl Member {
             // Its commands are quick, and must not wait for those of applications.
             self.on_applied(apply(), shared);
         } else {
-            let work = || Outcome::Member(MemberOutcome::Applied(apply()));
-            shared.actions.push(HostAction::Run(Job::new(JobKind::Apply, self.slot, work)));
+            shared.actions.push(HostAction::Run(Job::apply(self.slot, apply)));
         }
     }
 

@@ -36,6 +36,8 @@ pub(super) struct Channels {
     open: Vec<Channel>,
     dials: Vec<Dial>,
     last_link: u64,
+    /// Set while each dial has its channel: how many connections had ended at the last check. Most turns look only at this.
+    complete_after: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -69,12 +71,13 @@ enum Ending {
 
 impl Channels {
     pub(super) fn new(group: GroupId) -> Self {
-        Self { group, open: Vec::new(), dials: Vec::new(), last_link: 0 }
+        Self { group, open: Vec::new(), dials: Vec::new(), last_link: 0, complete_after: None }
     }
 
     /// Keeps a channel to `peer` open, from the next [`Channels::update`] on.
     pub(super) fn dial(&mut self, peer: NodeId) {
         if self.dial_of(peer).is_none() {
+            self.complete_after = None;
             self.dials.push(Dial {
                 peer,
                 next_attempt_at: AT_ONCE,
@@ -98,6 +101,10 @@ impl Channels {
 
     /// Closes the channels whose connections have ended, and opens those that are due.
     pub(super) fn update(&mut self, shared: &Shared, events: &mut VecDeque<Event>) {
+        let ended = shared.connections.ended();
+        if self.complete_after == Some(ended) {
+            return;
+        }
         let is_lost = |channel: &Channel| !shared.connections.is_open(channel.connection);
         while let Some(lost) = self.remove(is_lost, events) {
             // The peer has not failed, so only the next connection must be waited for.
@@ -117,10 +124,15 @@ impl Channels {
                 events.push_back(Event::Connected { link, peer });
             }
         }
+        let is_complete = self.dials.iter().all(|dial| self.is_open_to(dial.peer, shared));
+        self.complete_after = is_complete.then_some(ended);
     }
 
     /// When to call [`Channels::update`], unless a connection changes.
     pub(super) fn deadline(&self, shared: &Shared) -> Option<Time> {
+        if self.complete_after.is_some() {
+            return None;
+        }
         let can_open = |dial: &&Dial| self.free_connection(dial.peer, shared).is_some();
         self.dials.iter().filter(can_open).map(|dial| dial.next_attempt_at).min()
     }
@@ -278,6 +290,7 @@ impl Channels {
         events: &mut VecDeque<Event>,
     ) -> Option<Channel> {
         let position = self.open.iter().position(matches)?;
+        self.complete_after = None;
         let channel = self.open.remove(position);
         events.push_back(Event::Closed { link: channel.link });
         Some(channel)

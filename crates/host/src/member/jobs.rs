@@ -3,7 +3,7 @@
 
 use crate::directory::Slot;
 use crate::files::GroupDisk;
-use crate::job::{FilesOutcome, Job, JobKind, MemberOutcome, Outcome};
+use crate::job::{FilesOutcome, Job, MemberOutcome, Outcome};
 use crate::machine::Machine;
 use crate::port::HostAction;
 use crate::shared::Shared;
@@ -159,7 +159,7 @@ impl Jobs {
         }
         let Some(work) = self.take_work() else { return };
         let mut snapshots = self.snapshots.take().expect("no job has them");
-        let job = Job::new(JobKind::Files, self.slot, move || {
+        let job = Job::files(self.slot, move || {
             let outcome = work(&mut snapshots);
             Outcome::Member(MemberOutcome::Files { snapshots, outcome })
         });

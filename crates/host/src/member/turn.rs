@@ -38,7 +38,9 @@ impl Member {
             self.events.push_back(Event::Log(LogDone::Room(free_space)));
         }
         self.channels.update(shared, &mut self.events);
-        self.advance(shared);
+        if !self.events.is_empty() {
+            self.advance(shared);
+        }
     }
 
     /// Passes an event to the node, and executes the resulting actions.
@@ -51,17 +53,18 @@ impl Member {
     /// Ends a turn, and returns when the member needs its next turn.
     pub(crate) fn end_turn(&mut self, shared: &mut Shared) -> Option<Time> {
         assert!(self.has_open_turn, "a turn ended that had not begun");
-        if self.node_deadline(shared).is_some_and(|deadline| deadline <= shared.now) {
+        // A deadline that the events of this turn have brought forward causes another turn.
+        if self.alarm.is_due(shared.now)
+            && self.node_deadline(shared).is_some_and(|deadline| deadline <= shared.now)
+        {
             self.handle(Event::Wake, shared);
         }
         self.balancer.update(&self.node, shared.now);
         self.do_duty(shared);
         self.node.evict_replicated();
         self.flush(shared);
-        if self.node.raft().deadline().is_none()
-            && !self.is_directory()
-            && self.counted_memory.pending == 0
-        {
+        let is_quiet = self.counted_memory.pending == 0 && self.node.raft().deadline().is_none();
+        if is_quiet && !self.is_directory() {
             // The next entries may never come. After a restart, the member must not need a leader to apply its last ones.
             self.node.write_commit_index(shared.moment(), &mut self.actions);
             self.advance(shared);
@@ -74,7 +77,6 @@ impl Member {
         }
 
         let node_deadline = self.node_deadline(shared);
-        let is_quiet = self.node.raft().deadline().is_none() && self.counted_memory.pending == 0;
         if !self.is_directory() && (node_deadline.is_none() || is_quiet) {
             // An idle member has no turns in which it could give up its cache for busy members.
             self.node.limit_memory(Memory::default());

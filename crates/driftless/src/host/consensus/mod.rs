@@ -55,7 +55,7 @@ pub(super) struct HostConsensus {
     pending_bytes_max: usize,
     view: watch::Sender<View>,
     /// The running members. They are boxed, so that the unused capacity of the table stays small.
-    members: HashMap<GroupId, Box<RunningMember>>,
+    members: BTreeMap<GroupId, Box<RunningMember>>,
     dialler: Dialler,
     links: BTreeMap<LinkId, Arc<dyn PeerLink>>,
     answers: Answers,
@@ -119,7 +119,7 @@ impl HostConsensus {
             kinds,
             pending_bytes_max,
             view,
-            members: HashMap::from([(DIRECTORY, Box::new(member))]),
+            members: BTreeMap::from([(DIRECTORY, Box::new(member))]),
             dialler,
             links: BTreeMap::new(),
             answers: Answers::default(),
@@ -142,7 +142,7 @@ impl HostConsensus {
             Err(reason @ StopReason::Removed) => log::info!("host {} stops: {reason}", self.id.0),
             Err(reason) => log::error!("host {} stops: {reason}", self.id.0),
         }
-        for (_, member) in self.members.drain() {
+        for (_, member) in std::mem::take(&mut self.members) {
             member.end(outcome.clone(), &mut self.answers);
         }
         for link in self.links.values() {
