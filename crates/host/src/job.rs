@@ -7,6 +7,7 @@ use crate::machine::{Applied, Applying, Machine};
 use crate::panics::catch_panic;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::Durable;
+use driftless_node::raft::Index;
 use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotPort};
 
 /// Each kind has its own threads, so that commands do not wait for files.
@@ -61,6 +62,7 @@ pub(crate) enum FilesOutcome {
     Done(SnapshotDone),
     Loaded {
         machine: Box<dyn Machine>,
+        last: Index,
         done: SnapshotDone,
     },
     /// A chunk was read for a backup.
@@ -108,6 +110,21 @@ impl JobDone {
         match &applied.event {
             Event::Applied { replies } => replies.len(),
             _ => 0,
+        }
+    }
+
+    /// The last entry of the snapshot that the job has loaded into the state machine.
+    pub fn loaded(&self) -> Option<Index> {
+        let Outcome::Member(MemberOutcome::Files { outcome, .. }) = &self.outcome else {
+            return None;
+        };
+        match outcome {
+            FilesOutcome::Loaded {
+                last,
+                done: SnapshotDone::Loaded { result: Ok(Some(_)) },
+                ..
+            } => Some(*last),
+            _ => None,
         }
     }
 

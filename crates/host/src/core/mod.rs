@@ -18,6 +18,9 @@ mod log_reports;
 mod reconcile;
 mod turns;
 
+#[cfg(test)]
+mod tests;
+
 use crate::calls::CallId;
 use crate::connections::Direction;
 use crate::directory::{DIRECTORY, Directory, Slot};
@@ -45,7 +48,7 @@ const WAKING_TIMEOUTS: u64 = 4;
 const RESUME_TIMEOUTS: u64 = 4;
 
 /// The states of this many members fit into the CPU's cache.
-const GROUPS_PER_PART: usize = 4;
+const GROUPS_PER_PART: usize = 8;
 
 /// The members of one host. It is deterministic: its state depends only on the events.
 ///

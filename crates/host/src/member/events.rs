@@ -111,9 +111,8 @@ impl Member {
     /// A frame for this member has arrived. It is dropped if its channel is closed.
     pub(crate) fn on_frame(&mut self, connection: LinkId, frame: Bytes, shared: &mut Shared) {
         if let Some(link) = self.channels.receive(connection) {
-            self.events.push_back(Event::Frame { link, frame });
+            self.handle(Event::Frame { link, frame }, shared);
         }
-        self.advance(shared);
     }
 
     pub(crate) fn on_channel_closed(&mut self, connection: LinkId, shared: &mut Shared) {
@@ -181,7 +180,7 @@ impl Member {
                 }
                 self.events.push_back(Event::Snapshot(done));
             }
-            FilesOutcome::Loaded { machine, done } => {
+            FilesOutcome::Loaded { machine, done, .. } => {
                 self.return_machine(machine);
                 self.events.push_back(Event::Snapshot(done));
             }

@@ -84,7 +84,7 @@ impl Jobs {
                 let mut machine = self.take_machine();
                 Box::new(move |snapshots| {
                     let done = machine.load(snapshots, &meta);
-                    FilesOutcome::Loaded { machine, done }
+                    FilesOutcome::Loaded { machine, last: meta.last.index, done }
                 })
             }
             SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {

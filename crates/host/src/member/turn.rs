@@ -46,7 +46,12 @@ impl Member {
     /// Passes an event to the node, and executes the resulting actions.
     pub(crate) fn handle(&mut self, event: Event, shared: &mut Shared) {
         assert!(self.has_open_turn, "no flush would follow this event");
-        self.events.push_back(event);
+        // Events are large, so they skip the queue where that keeps the order.
+        if self.events.is_empty() && self.actions.is_empty() {
+            self.pass_to_node(event, shared);
+        } else {
+            self.events.push_back(event);
+        }
         self.advance(shared);
     }
 
@@ -126,14 +131,18 @@ impl Member {
     pub(super) fn advance(&mut self, shared: &mut Shared) {
         self.execute_all(shared);
         while let Some(event) = self.events.pop_front() {
-            if let Event::Log(LogDone::Appended { room, .. } | LogDone::Room(room)) = event {
-                self.knows_low_space = room.low_space;
-            }
-            self.set_limits(shared);
-            self.node.handle(shared.moment(), event, &mut self.actions);
+            self.pass_to_node(event, shared);
             self.execute_all(shared);
         }
         self.count_memory(shared);
+    }
+
+    fn pass_to_node(&mut self, event: Event, shared: &mut Shared) {
+        if let Event::Log(LogDone::Appended { room, .. } | LogDone::Room(room)) = event {
+            self.knows_low_space = room.low_space;
+        }
+        self.set_limits(shared);
+        self.node.handle(shared.moment(), event, &mut self.actions);
     }
 
     /// Flushes the node, which now puts the commands of this turn into a record for the log, and into

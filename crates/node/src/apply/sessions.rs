@@ -159,6 +159,7 @@ impl Sessions {
                 }
                 continue;
             };
+            session.applying.clear();
             let other_bytes = self.reply_bytes - session.reply_bytes;
             let mut next = Some(first);
             while let Some(admitted) = next {
@@ -175,9 +176,6 @@ impl Sessions {
             if self.reply_bytes > REPLIES_BYTES_MAX {
                 self.drop_replies();
             }
-        }
-        for session in self.table.values_mut() {
-            session.applying.clear();
         }
     }
 

@@ -23,6 +23,8 @@ struct SortedActions {
     started: Vec<StartedMember>,
     /// The actions for which neither the disk nor another host waits, such as answers.
     deferred: Vec<HostAction>,
+    /// The groups whose status must be published.
+    worked: Vec<GroupId>,
     stop: Option<StopReason>,
 }
 
@@ -37,9 +39,11 @@ impl HostConsensus {
         assert!(self.actions.is_empty(), "actions of the previous turn were not executed");
         let wall_clock = UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut sorted = SortedActions::default();
-        while self.core.flush_part(self.clock.now(), wall_clock, &mut self.actions) {
+        let mut now = self.clock.now();
+        while self.core.flush_part(now, wall_clock, &mut self.actions) {
             self.sort_actions(&mut sorted);
-            self.inform_application(&mut sorted);
+            self.inform_application(now, &mut sorted);
+            now = self.clock.now();
         }
         self.core.flush(self.clock.now(), wall_clock, &mut self.actions);
         self.sort_actions(&mut sorted);
@@ -50,7 +54,7 @@ impl HostConsensus {
             link.flush();
         }
         self.workers.submit_jobs(std::mem::take(&mut sorted.jobs));
-        self.inform_application(&mut sorted);
+        self.inform_application(now, &mut sorted);
         // Last, so that a caller finds the status that belongs to its answer.
         self.answers.flush();
         match sorted.stop {
@@ -59,14 +63,20 @@ impl HostConsensus {
         }
     }
 
-    fn inform_application(&mut self, sorted: &mut SortedActions) {
-        let now = self.clock.now();
+    fn inform_application(&mut self, now: Time, sorted: &mut SortedActions) {
         // A member that has just started may have further actions in this turn.
         for started in sorted.started.drain(..) {
             self.add_member(started);
         }
         for action in sorted.deferred.drain(..) {
-            self.execute_deferred(now, action);
+            self.execute_deferred(action);
+        }
+        for group in sorted.worked.drain(..) {
+            if let Some(member) = self.members.get_mut(&group)
+                && let Some(node) = self.core.node(group)
+            {
+                member.front.publish(node, now);
+            }
         }
     }
 
@@ -91,21 +101,15 @@ impl HostConsensus {
                     sorted.started.push(StartedMember { group, reader });
                 }
                 HostAction::Stop(reason) => sorted.stop = Some(reason),
+                HostAction::Worked(group) => sorted.worked.push(group),
                 action => sorted.deferred.push(action),
             }
         }
     }
 
-    fn execute_deferred(&mut self, now: Time, action: HostAction) {
+    fn execute_deferred(&mut self, action: HostAction) {
         match action {
             HostAction::Member(group, action) => self.execute_for_member(group, action),
-            HostAction::Worked(group) => {
-                if let Some(member) = self.members.get_mut(&group)
-                    && let Some(node) = self.core.node(group)
-                {
-                    member.front.publish(node, now);
-                }
-            }
             HostAction::Dial(peer, address) => self.dialler.dial(peer, address),
             HostAction::HangUp(peer) => {
                 self.dialler.hang_up(peer);
@@ -140,6 +144,7 @@ impl HostConsensus {
             | HostAction::Write(..)
             | HostAction::Close(_)
             | HostAction::Started(..)
+            | HostAction::Worked(_)
             | HostAction::Stop(_) => {}
         }
     }

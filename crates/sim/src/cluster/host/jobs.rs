@@ -10,6 +10,7 @@ use crate::workloads::Workloads;
 use driftless_host::internal::{HostEvent, Job, JobDone, JobKind};
 use driftless_node::SnapshotDone;
 use driftless_node::machine::StateMachine;
+use driftless_node::raft::Index;
 
 /// The CPU time that each job reports.
 const BUSY_US: u64 = 100;
@@ -53,26 +54,24 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// Passes the result of a job to the host, and checks how the job has changed its state machine.
     pub(crate) fn complete_job(&mut self, process: Process, done: JobDone) -> Check {
         let group = self.host(process).core.group_in(done.slot());
-        let has_loaded =
-            matches!(done.snapshot_done(), Some(SnapshotDone::Loaded { result: Ok(Some(_)) }));
+        let loaded = done.loaded();
         self.step_host(process, HostEvent::Done { done: Box::new(done), busy_us: BUSY_US });
         let Some(group) = group else { return Ok(()) };
-        let check = self.check_machine(Replica { process, group }, has_loaded);
+        let check = self.check_machine(Replica { process, group }, loaded);
         self.enforce(check.map_err(|breach| breach.in_group(group)), ())
     }
 
-    fn check_machine(&mut self, replica: Replica, has_loaded: bool) -> Check {
+    fn check_machine(&mut self, replica: Replica, loaded: Option<Index>) -> Check {
         let Replica { process, group } = replica;
         let host = self.host(process);
         let Some((member, node)) = host.members.get(&group).zip(host.node(group)) else {
             return Ok(());
         };
         let id = node.raft().id();
-        let applied_index = node.applied_position().index;
         let batch = member.machine.lock().unchecked.take();
         let mut applied = member.applied;
-        if has_loaded {
-            applied = self.checker(group).check_restored(id, applied_index)?;
+        if let Some(last) = loaded {
+            applied = self.checker(group).check_restored(id, last)?;
         } else if let Some(AppliedBatch { commands, through }) = batch {
             applied = self.checker(group).check_applied(id, applied, &commands, through)?;
         }

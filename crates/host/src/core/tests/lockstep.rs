@@ -1,0 +1,204 @@
+//! Three hosts in memory, which are flushed in rotation. So the work for a command is the same in every run.
+
+use crate::core::HostCore;
+use crate::directory::{Command, DIRECTORY, Slot};
+use crate::files::Files;
+use crate::log::{LogPort, LogTask};
+use crate::machine::erased;
+use crate::port::{HostAction, HostEvent, MemberEvent, Settings};
+use bytes::Bytes;
+use driftless_node::log::memory::MemoryDisk;
+use driftless_node::log::{Identity, Log, Options};
+use driftless_node::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
+use driftless_node::raft::{GroupId, Membership, Moment, NodeId, Role, Time};
+use driftless_node::{Action, Answer, ClientRequest, LinkId, Node, NodeOptions, RequestToken};
+use std::collections::BTreeMap;
+use std::io::{Cursor, Read};
+use std::sync::Arc;
+use std::time::Duration;
+
+const IDS: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+/// The work of all hosts together.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Work {
+    pub(super) turns: u64,
+    pub(super) frames: u64,
+    pub(super) log_tasks: u64,
+    pub(super) jobs: u64,
+    pub(super) answers: u64,
+}
+
+pub(super) struct Hosts {
+    all: BTreeMap<NodeId, Host>,
+    /// The two ends of each connection, by its number.
+    links: Vec<[NodeId; 2]>,
+    now: Time,
+    pub(super) work: Work,
+}
+
+struct Host {
+    core: HostCore,
+    log: LogPort,
+    events: Vec<HostEvent>,
+}
+
+impl Hosts {
+    /// Hosts with this many idle groups.
+    pub(super) fn start(groups: u64) -> Self {
+        let all = IDS.map(|id| (id, Host::new(id))).into();
+        let mut hosts = Self { all, links: Vec::new(), now: Time(0), work: Work::default() };
+        hosts.advance_ms(3000);
+        for group in 0..groups {
+            hosts.propose(DIRECTORY, Command::Create(GroupId(group), IDS.into()).encode());
+        }
+        hosts.advance_ms(10_000);
+        hosts
+    }
+
+    pub(super) fn nodes(&self, group: GroupId) -> impl Iterator<Item = &Node> {
+        self.all.values().map(move |host| host.core.node(group).unwrap())
+    }
+
+    pub(super) fn cached_bytes(&self) -> usize {
+        self.all.values().map(|host| host.core.memory().cached).sum()
+    }
+
+    pub(super) fn propose(&mut self, group: GroupId, command: Bytes) {
+        let request =
+            ClientRequest::Propose { token: RequestToken(0), command, deadline: Time(u64::MAX) };
+        self.request(group, Role::Leader, request);
+    }
+
+    /// Passes `request` to a member with this role.
+    pub(super) fn request(&mut self, group: GroupId, role: Role, request: ClientRequest) {
+        let has_role = |host: &&mut Host| host.core.node(group).unwrap().raft().role() == role;
+        let host = self.all.values_mut().find(has_role).unwrap();
+        host.events.push(HostEvent::Member(group, MemberEvent::Request(request)));
+    }
+
+    pub(super) fn advance_ms(&mut self, milliseconds: u64) {
+        for _ in 0..milliseconds / 10 {
+            self.now = self.now.after(10_000);
+            self.settle();
+        }
+    }
+
+    /// Runs the hosts until they wait for timers. No time passes.
+    pub(super) fn settle(&mut self) {
+        let now = self.now;
+        while self.all.values().any(|host| !host.events.is_empty() || host.core.deadline() <= now) {
+            for id in IDS {
+                self.flush(id);
+            }
+        }
+    }
+
+    fn host(&mut self, id: NodeId) -> &mut Host {
+        self.all.get_mut(&id).unwrap()
+    }
+
+    fn flush(&mut self, id: NodeId) {
+        let now = self.now;
+        let Host { core, events, .. } = self.host(id);
+        for event in events.drain(..) {
+            core.handle(now, event);
+        }
+        let mut actions = Vec::new();
+        while core.flush_part(now, Duration::ZERO, &mut actions) {}
+        core.flush(now, Duration::ZERO, &mut actions);
+
+        let mut tasks = Vec::new();
+        for action in actions {
+            self.execute(id, action, &mut tasks);
+        }
+        self.work.log_tasks += tasks.len() as u64;
+        let Host { log, events, .. } = self.host(id);
+        let has_tasks = !tasks.is_empty();
+        let report = log.run(&mut tasks).report;
+        if has_tasks || !report.done.is_empty() {
+            events.push(HostEvent::Log(report));
+        }
+    }
+
+    fn execute(&mut self, id: NodeId, action: HostAction, tasks: &mut Vec<LogTask>) {
+        match action {
+            HostAction::Log(task) => tasks.push(task),
+            HostAction::Run(job) => {
+                self.work.jobs += 1;
+                self.host(id)
+                    .events
+                    .push(HostEvent::Done { done: Box::new(job.run()), busy_us: 0 });
+            }
+            HostAction::Write(link, mut frame) => {
+                self.work.frames += 1;
+                let to = self.links[link.0 as usize].into_iter().find(|end| *end != id).unwrap();
+                assert_eq!(frame.parts.len(), 1, "the commands are small");
+                self.host(to).events.push(HostEvent::Frame(link, frame.parts.remove(0)));
+            }
+            HostAction::Dial(peer, _) => {
+                let link = LinkId(self.links.len() as u64);
+                self.links.push([id, peer]);
+                self.host(id).events.push(HostEvent::Connected(link, peer));
+                self.host(peer).events.push(HostEvent::Accepted(link));
+            }
+            HostAction::Worked(_) => self.work.turns += 1,
+            HostAction::Member(_, Action::Answer { answer, .. }) => {
+                assert!(!matches!(answer, Answer::Refused(_)), "{answer:?}");
+                self.work.answers += 1;
+            }
+            HostAction::Close(_) | HostAction::Stop(_) => panic!("there are no faults"),
+            _ => {}
+        }
+    }
+}
+
+impl Host {
+    fn new(id: NodeId) -> Self {
+        let files = Files::open(MemoryDisk::new()).unwrap();
+        let groups = [(Slot::DIRECTORY.in_log(), Membership::of(IDS))];
+        let identity = Identity::new(1, id, id.0);
+        let (log, stored) = LogPort::new(
+            Log::create(files.for_log(), &identity, &groups, Options::small(1 << 20)).unwrap(),
+        );
+        let mut options = NodeOptions::new(id);
+        options.addresses = IDS.map(|id| (id, format!("host:{}", id.0))).into();
+        let settings = Settings {
+            options,
+            factory: Arc::new(|_, _| Some(erased(Stateless))),
+            compare_every_us: u64::MAX,
+            client_address: String::new(),
+            adds_itself: false,
+            waking_max: 256,
+            busy_groups_min: 8,
+            throttle: Arc::new(|snapshot| snapshot),
+        };
+        let core =
+            HostCore::new(settings, files, stored, Moment { now: Time(0), random: id.0 }).unwrap();
+        Self { core, log, events: Vec::new() }
+    }
+}
+
+struct Stateless;
+
+impl StateMachine for Stateless {
+    type Reader = ();
+
+    fn open(&mut self) -> Durable {
+        Durable::default()
+    }
+
+    fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
+        vec![Bytes::new(); batch.commands.len()]
+    }
+
+    fn reader(&self) {}
+
+    fn snapshot(&mut self) -> Box<dyn Snapshot> {
+        Box::new(Cursor::new(Vec::new()))
+    }
+
+    fn restore(&mut self, _: &mut dyn Read) -> Result<(), RestoreError> {
+        Ok(())
+    }
+}
