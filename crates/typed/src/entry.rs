@@ -168,17 +168,24 @@ const ERROR: u8 = 1;
 /// Small results share blocks of this size, because other threads free them, which is slow. A result that a session keeps also
 /// keeps its block.
 const BLOCK_BYTES: usize = 256;
+/// A smaller batch would leave most of its block unused.
+const SHARING_RESULTS_MIN: usize = 16;
 
 /// The memory that the results of a batch reuse.
-#[derive(Default)]
 pub(crate) struct ResultBuffers {
     encoded: Vec<u8>,
-    block: BytesMut,
+    block: Option<BytesMut>,
+}
+
+impl ResultBuffers {
+    pub(crate) fn new(results: usize) -> Self {
+        Self { encoded: Vec::new(), block: (results >= SHARING_RESULTS_MIN).then(BytesMut::new) }
+    }
 }
 
 /// Encodes a result with a value.
 pub fn succeeded(value: &impl Serialize) -> Result<Bytes, String> {
-    succeeded_in(value, &mut ResultBuffers::default())
+    succeeded_in(value, &mut ResultBuffers::new(1))
 }
 
 pub(crate) fn succeeded_in(
@@ -186,11 +193,12 @@ pub(crate) fn succeeded_in(
     buffers: &mut ResultBuffers,
 ) -> Result<Bytes, String> {
     let ResultBuffers { encoded, block } = buffers;
-    let is_first = encoded.is_empty();
     encoded.clear();
     encoded.push(VALUE);
     encode(value, encoded)?;
-    if !is_first && encoded.len() <= BLOCK_BYTES / 4 {
+    if let Some(block) = block
+        && encoded.len() <= BLOCK_BYTES / 4
+    {
         if block.capacity() < encoded.len() {
             *block = BytesMut::with_capacity(BLOCK_BYTES);
         }

@@ -71,7 +71,8 @@ pub(crate) struct Output<'a, A> {
 impl<A> Output<'_, A> {
     pub(crate) fn new(commands: usize, is_checked: bool) -> Self {
         let (replies, hash) = (Vec::with_capacity(commands), is_checked.then_some(0));
-        let (feed, inspect, buffers) = Default::default();
+        let (feed, inspect) = Default::default();
+        let buffers = ResultBuffers::new(commands);
         Self { replies, reply_bytes_left: usize::MAX, hash, feed, inspect, buffers }
     }
 }

@@ -185,8 +185,9 @@ struct LinkReport {
 
 /// Maximum number of slices in a vectored write.
 const SLICES_MAX: usize = 64;
-/// Parts up to this size are copied into one buffer, so that the frames of a thousand groups need one write.
+/// Parts up to this size are copied into buffers of `TAIL_BYTES`, so that the frames of a thousand groups need one write.
 const COPIED_BYTES_MAX: usize = 1024;
+const TAIL_BYTES: usize = 16 << 10;
 
 impl PeerLink for Link {
     fn id(&self) -> LinkId {
@@ -273,6 +274,7 @@ impl Link {
         if outbound.ended.is_none() {
             outbound.ended = Some(end);
             outbound.queue.clear();
+            outbound.tail.clear();
             // The kernel still sends the data in its send buffer. Reading ends at once.
             let _ = self
                 .write
@@ -302,6 +304,10 @@ impl Link {
 impl Outbound {
     fn push(&mut self, part: Bytes) {
         if part.len() <= COPIED_BYTES_MAX {
+            if self.tail.capacity() - self.tail.len() < part.len() {
+                self.queue_tail();
+                self.tail.reserve(TAIL_BYTES);
+            }
             self.tail.extend_from_slice(&part);
         } else {
             self.queue_tail();

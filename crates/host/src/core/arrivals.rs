@@ -11,6 +11,7 @@ use bytes::Bytes;
 use driftless_node::codec::internal::HostFrame;
 use driftless_node::raft::GroupId;
 use driftless_node::{LinkId, LogDone};
+use std::cmp::Reverse;
 
 /// An input for one member.
 pub(super) enum Arrival {
@@ -31,6 +32,8 @@ pub(super) struct Arrivals {
     /// The group of each waiting input, and its position in `inputs`. Once this is sorted, the last is the next.
     waiting: Vec<(GroupId, usize)>,
     is_sorted: bool,
+    /// The direction alternates, because the first groups get the memory that is free.
+    is_descending: bool,
 }
 
 impl Arrivals {
@@ -46,7 +49,12 @@ impl Arrivals {
 
     /// Returns the number of groups.
     fn sort(&mut self) -> usize {
-        self.waiting.sort_unstable_by(|one, other| other.cmp(one));
+        self.is_descending = !self.is_descending;
+        if self.is_descending {
+            self.waiting.sort_unstable_by_key(|&(group, position)| (group, Reverse(position)));
+        } else {
+            self.waiting.sort_unstable_by_key(|&input| Reverse(input));
+        }
         self.is_sorted = true;
         self.waiting.chunk_by(|one, other| one.0 == other.0).count()
     }

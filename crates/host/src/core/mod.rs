@@ -47,9 +47,6 @@ const WAKING_TIMEOUTS: u64 = 4;
 /// old copy can refuse it.
 const RESUME_TIMEOUTS: u64 = 4;
 
-/// The states of this many members fit into the CPU's cache.
-const GROUPS_PER_PART: usize = 8;
-
 /// The members of one host. It is deterministic: its state depends only on the events.
 ///
 /// # Invariants
@@ -179,13 +176,14 @@ impl HostCore {
     /// false, and no actions, once only the flush is left.
     pub fn flush_part(
         &mut self,
+        groups_max: usize,
         now: Time,
         wall_clock: Duration,
         actions: &mut Vec<HostAction>,
     ) -> bool {
         self.set_time(now);
         self.shared.wall_clock = wall_clock;
-        self.deliver_to(GROUPS_PER_PART);
+        self.deliver_to(groups_max);
         if self.arrivals.is_empty() {
             return false;
         }
@@ -200,6 +198,7 @@ impl HostCore {
         self.set_time(now);
         self.shared.wall_clock = wall_clock;
         self.deliver_all();
+        self.update_connections();
         let is_tick = self.tick_at <= self.shared.now;
         if is_tick {
             self.tick();
@@ -261,6 +260,8 @@ impl HostCore {
         if now.since(expected) > self.shared.election_timeout_us() / 10 {
             self.shared.pauses += 1;
         }
+        // A turn can end before the next flush reports the wall clock.
+        self.shared.wall_clock += Duration::from_micros(now.since(self.shared.now));
         self.shared.now = now;
     }
 

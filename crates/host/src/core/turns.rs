@@ -33,7 +33,7 @@ impl HostCore {
         Some(Turn { member, shared: &mut self.shared })
     }
 
-    /// Gives a member a turn without an event. Every turn checks the member's channels and deadlines.
+    /// Gives a member a turn without an event. Every turn notices lost connections and due deadlines.
     pub(super) fn wake(&mut self, group: GroupId) {
         self.turn_of(group);
     }

@@ -62,9 +62,9 @@ impl Balancer {
             Role::PreCandidate => self.pre_voted_for = self.pre_voted_for.or(Some(term.next())),
             Role::Follower => self.pre_voted_for = None,
             // The preferred voter has lost the election after a transfer, for example with a slow disk. Each further
-// attempt would leave the group without a leader again.
-Role::Leader if self.attempts > 0 => {}
-// A leader without a pre-vote got its role by a transfer. The previous leader or the
+            // attempt would leave the group without a leader again.
+            Role::Leader if self.attempts > 0 => {}
+            // A leader without a pre-vote got its role by a transfer. The previous leader or the
             // application had a reason for that transfer, so it is not undone.
             Role::Leader if self.pre_voted_for.is_some_and(|first| first <= term) => {
                 self.plan(node, shared);
@@ -83,7 +83,10 @@ Role::Leader if self.attempts > 0 => {}
     /// Follows the role of the node and the time. Each turn calls this at its end.
     pub(super) fn update(&mut self, node: &Node, now: Time) {
         if node.raft().role() != Role::Leader {
-            self.stage = Stage::Idle; if node.raft().leader().is_some() { self.attempts = 0; }
+            self.stage = Stage::Idle;
+            if node.raft().leader().is_some() {
+                self.attempts = 0;
+            }
         } else if self.deadline().is_some_and(|deadline| deadline <= now) {
             self.stage = Stage::Due;
         }

@@ -118,6 +118,7 @@ impl Node {
                 self.chunk_acknowledged(moment, peer, ack, actions);
             }
             PeerFrame::AskChange { request, changes, forced } => {
+                self.replication.notices.forwarded(peer, moment.now);
                 self.on_change_request(moment, peer, request, changes, forced, actions);
             }
             PeerFrame::ChangeAnswer { request, answer } => {

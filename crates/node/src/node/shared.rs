@@ -16,7 +16,7 @@ pub trait SharedNode {
 
     /// The process was paused since the last event of this node.
     fn host_was_paused(&mut self);
-    /// Sets whether commit notices wait for the next entries or the next heartbeat.
+    /// Sets whether commit notices may wait until the next heartbeat.
     fn set_host_busy(&mut self, is_busy: bool);
     /// Exchanges the memory for the steps of the algorithm.
     fn swap_buffers(&mut self, buffers: &mut StepBuffers);
@@ -135,7 +135,7 @@ impl SharedNode for Node {
     }
 
     fn set_host_busy(&mut self, is_busy: bool) {
-        self.replication.notices.hold_all_us =
+        self.replication.notices.long_hold_us =
             is_busy.then_some(self.raft.config().heartbeat_interval_us);
     }
 

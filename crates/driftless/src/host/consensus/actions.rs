@@ -1,7 +1,8 @@
 //! The second half of a turn: the actions of the `HostCore` are executed.
 //!
-//! The actions of all groups are collected first. So the log gets one batch, each link one write, and each
-//! pool one wake-up, however many groups have worked.
+//! The work for other threads and hosts is collected first. So the log gets one batch, each link one write, and each
+//! pool one wake-up, however many groups have worked. A member's status is published soon after its turn,
+//! while its state is in the CPU's cache.
 
 use super::HostConsensus;
 use crate::host::inbox::MemberInbox;
@@ -14,6 +15,9 @@ use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::UNIX_EPOCH;
+
+/// The states of this many members fit into the CPU's cache.
+const GROUPS_PER_PART: usize = 8;
 
 /// The actions of one turn, by the step that executes them. Each list keeps the order of the core.
 #[derive(Default)]
@@ -40,7 +44,7 @@ impl HostConsensus {
         let wall_clock = UNIX_EPOCH.elapsed().unwrap_or_default();
         let mut sorted = SortedActions::default();
         let mut now = self.clock.now();
-        while self.core.flush_part(now, wall_clock, &mut self.actions) {
+        while self.core.flush_part(GROUPS_PER_PART, now, wall_clock, &mut self.actions) {
             self.sort_actions(&mut sorted);
             self.inform_application(now, &mut sorted);
             now = self.clock.now();

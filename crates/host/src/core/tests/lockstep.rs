@@ -105,7 +105,7 @@ impl Hosts {
             core.handle(now, event);
         }
         let mut actions = Vec::new();
-        while core.flush_part(now, Duration::ZERO, &mut actions) {}
+        while core.flush_part(8, now, Duration::ZERO, &mut actions) {}
         core.flush(now, Duration::ZERO, &mut actions);
 
         let mut tasks = Vec::new();

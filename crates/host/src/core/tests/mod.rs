@@ -26,11 +26,12 @@ fn round(hosts: &mut Hosts, groups: u64) -> Work {
     std::mem::take(&mut hosts.work)
 }
 
-/// Hosts whose groups are no longer quiesced.
+/// Hosts whose groups have had frequent commands.
 fn busy_hosts() -> Hosts {
     let mut hosts = Hosts::start(GROUPS);
-    round(&mut hosts, GROUPS);
-    round(&mut hosts, GROUPS);
+    for _ in 0..10 {
+        round(&mut hosts, GROUPS);
+    }
     hosts
 }
 
@@ -54,15 +55,19 @@ fn a_command_needs_eight_turns_and_four_frames() {
 }
 
 #[test]
-fn followers_learn_of_a_commit_late_only_while_the_host_is_busy() {
+fn followers_learn_of_a_commit_late_only_while_host_and_group_are_busy() {
     let mut hosts = busy_hosts();
     assert!(!have_all_applied(&hosts, 0));
     hosts.advance_ms(200);
     assert!((0..GROUPS).all(|group| have_all_applied(&hosts, group)));
 
-    hosts.advance_ms(1000);
-    round(&mut hosts, 1);
-    assert!(have_all_applied(&hosts, 0));
+    round(&mut hosts, GROUPS);
+    assert!(have_all_applied(&hosts, 0), "the group has paused");
+    for _ in 0..30 {
+        hosts.advance_ms(10);
+        round(&mut hosts, 1);
+    }
+    assert!(have_all_applied(&hosts, 0), "the other groups are idle");
 }
 
 #[test]

@@ -22,7 +22,9 @@ impl<M: StateMachine> Cluster<'_, M> {
         let now = self.members[&process.member].clock.at(self.now);
         let wall_clock = wall_clock(process.member, self.now);
         let mut actions = Vec::new();
-        self.host(process).core.flush(now, wall_clock, &mut actions);
+        let core = &mut self.host(process).core;
+        while core.flush_part(1, now, wall_clock, &mut actions) {}
+        core.flush(now, wall_clock, &mut actions);
         actions
     }
 
