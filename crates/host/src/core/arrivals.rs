@@ -1,7 +1,7 @@
 //! Collects the inputs of the members, and delivers them sorted by group.
 //!
-//! With many busy groups, a member's state has left the CPU's cache before its next turn, and loading it costs
-//! more than the work on it. So a member gets one turn for all inputs that have arrived since the last flush.
+//! With many busy groups, a member's state has left the CPU's cache before its next turn, and must be loaded
+//! again. So a member gets one turn for all inputs that have arrived since the last flush.
 
 use super::HostCore;
 use crate::directory::DIRECTORY;

@@ -24,6 +24,7 @@ enum Command {
     Clear(u8),
     First,
     Lose,
+    Grow,
 }
 
 fn zero<'de, D: serde::Deserializer<'de>>(decoder: D) -> Result<u8, D::Error> {
@@ -46,6 +47,7 @@ impl App for Sets {
             }
             Command::First => return self.by_key.keys().copied().collect(),
             Command::Lose => self.lossy = 1,
+            Command::Grow => self.history.resize(150_000, u64::MAX),
         }
         Vec::new()
     }
@@ -119,6 +121,15 @@ fn a_snapshot_that_would_lose_something_is_refused() {
         let error = read(member.snapshot()).unwrap_err().to_string();
         assert!(error.contains("Sets` cannot be stored"), "{error}");
     }
+}
+
+#[test]
+fn a_large_snapshot_is_checked_too() {
+    let mut member = Typed::<Sets>::new();
+    apply(&mut member, &[entry::<Sets>(&Command::Grow)]);
+    assert!(read(member.snapshot()).unwrap().len() > 1 << 20, "its check has its own thread");
+    apply(&mut member, &[entry::<Sets>(&Command::Lose)]);
+    assert!(read(member.snapshot()).unwrap_err().to_string().contains("cannot be stored"));
 }
 
 /// Accounts with an index that is not serialized. `REBUILDS`: whether it is rebuilt after a restore.

@@ -2,10 +2,10 @@
 
 mod lockstep;
 
-use driftless_harness::report_skipped;
 use driftless_node::raft::{GroupId, Role, Time};
 use driftless_node::{ClientRequest, RequestToken};
 use lockstep::{Hosts, Work};
+use std::io::Write as _;
 
 const GROUPS: u64 = 60;
 
@@ -96,7 +96,9 @@ fn a_command_needs_few_allocations() {
         return;
     }
     let (Some(of_start), Some(total)) = (count_allocations(0), count_allocations(10)) else {
-        return report_skipped("install valgrind");
+        // The test runner would hide the output of `eprintln!`.
+        return writeln!(std::io::stderr(), "SKIPPED: {ALLOCATIONS_TEST}: install valgrind")
+            .unwrap();
     };
     let each = (total - of_start) / (10 * GROUPS);
     assert!((1..=ALLOCATIONS_MAX).contains(&each), "{each} allocations for each command");
