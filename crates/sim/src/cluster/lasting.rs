@@ -46,6 +46,14 @@ impl LastingFaults {
 }
 
 impl<M: StateMachine> Cluster<'_, M> {
+    /// Whether `id` is dead, or knows that its disk is full. A compaction can end the latter at any time.
+    pub(crate) fn cannot_lead(&self, id: NodeId) -> bool {
+        let member = &self.members[&id];
+        let knows_full_disk =
+            member.running.as_ref().is_some_and(|running| running.node().status().low_space);
+        self.lasting.is_dead(id) || member.disk_is_full && knows_full_disk
+    }
+
     /// A leader must not hand over to a member that it can know to be worse off.
     pub(crate) fn check_transfer_target(&self, replica: Replica) -> Check {
         let Some(raft) = self.node(replica).map(Node::raft) else { return Ok(()) };
@@ -59,7 +67,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let is_worse_off = self.lasting.failed.contains_key(&leader)
             || self.lasting.disk_us.contains_key(&leader) && !self.lasting.is_dead(target);
         ensure!(
-            !is_known || is_worse_off,
+            !is_known || is_worse_off || !self.cannot_lead(target),
             Liveness,
             "{} hands over to member {target}, which cannot lead: {:?}",
             self.name(replica),

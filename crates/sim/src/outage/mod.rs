@@ -207,10 +207,8 @@ impl Outage {
 }
 
 fn note_who_cannot_lead(cluster: &mut Cluster<'_, impl StateMachine>) {
-    for (&id, member) in &cluster.members {
-        let knows_full_disk =
-            member.running.as_ref().is_some_and(|running| running.node().status().low_space);
-        if cluster.lasting.is_dead(id) || member.disk_is_full && knows_full_disk {
+    for &id in cluster.members.keys() {
+        if cluster.cannot_lead(id) {
             cluster.lasting.cannot_lead_since.entry(id).or_insert(cluster.now);
         } else {
             cluster.lasting.cannot_lead_since.remove(&id);
