@@ -18,7 +18,9 @@ async function bottleneck() {
     await sleep(100);
     running--;
   };
-  const options = { id: "jobs", maxConcurrent: 2, datastore: "ioredis", Redis };
+  // After a delay of a second, Bottleneck dates a client back to 1970, so that it expires. It cannot register that
+  // client again, because it does not expect the prefix `ERR`, which Redis adds too.
+  const options = { id: "jobs", maxConcurrent: 2, datastore: "ioredis", Redis, clientTimeout: 2 * Date.now() };
   const limiters = members.map((clientOptions) => new Bottleneck({ ...options, clientOptions }));
   await Promise.all(limiters.map((limiter) => limiter.ready()));
   await Promise.all(limiters.flatMap((limiter) => [1, 2, 3, 4].map(() => limiter.schedule(job))));
