@@ -113,6 +113,8 @@ describe("the controls", { skip }, () => {
 
   uses(["goBack", "tryAgain"], "go to the beginning, and to the question", async () => {
     await visitor.open("#timeouts/3");
+    // At the usual speed, the time for the task ends soon after the crash, and another button appears.
+    await visitor.choose("speed", "1000");
     await visitor.use("goBack");
     await visitor.until("player.time === 0");
     await browser.press("2");
