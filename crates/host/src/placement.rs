@@ -37,7 +37,7 @@ pub(crate) struct Placements {
     failures: BTreeMap<GroupId, String>,
     /// The members that a recovery has dropped. Their data stays.
     set_aside: BTreeSet<Slot>,
-    /// The same slots, by their groups.
+    /// The slots that are set aside, by their groups.
     set_aside_of: BTreeMap<GroupId, Vec<Slot>>,
 }
 

@@ -26,7 +26,7 @@ pub struct Health {
     pub tolerated_failures: usize,
     /// The groups that have no majority of good members without this host.
     needed_by: Vec<GroupId>,
-    /// The same for the directory.
+    /// Whether the directory may lack such a majority without this host.
     is_needed_by_directory: bool,
     has_majority: bool,
 }

@@ -1,4 +1,4 @@
-//! What one command costs on three hosts, if each group has one command at a time. The tests count, and measure no time.
+//! The cost of a command on three hosts, if each group has one command at a time. The tests count, and measure no time.
 
 mod lockstep;
 
