@@ -30,6 +30,8 @@ fn round(hosts: &mut Hosts, groups: u64) -> Work {
 fn busy_hosts() -> Hosts {
     let mut hosts = Hosts::start(GROUPS);
     for _ in 0..10 {
+        // After such a pause, only a busy host holds commit notices.
+        hosts.advance_ms(10);
         round(&mut hosts, GROUPS);
     }
     hosts
