@@ -7,6 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
+/// The list of the public items that were added since the last release, one on each line.
+pub(super) const NEW_ITEMS: &str = "checks/released/new-items.txt";
+
 /// These crates exist for our other crates. Only the items that another crate re-exports are promised.
 const HELPER_CRATES: [&str; 6] = [
     "driftless_bench",
@@ -83,8 +86,8 @@ impl Interface {
     }
 }
 
-/// A released path must remain, with its types. A new one must be named in `news`, the changelog since the release.
-pub(super) fn compare(old: &Interface, new: &Interface, news: &str) -> Findings {
+/// A released path must remain, with its types. A new one must be a line of `list`, the text of [`NEW_ITEMS`].
+pub(super) fn compare(old: &Interface, new: &Interface, list: &str) -> Findings {
     let (old, new) = (old.promised_items(), new.promised_items());
     let kept = || old.iter().filter_map(|(path, before)| Some((path, before, new.get(path)?)));
     let removed = old.keys().filter(|path| !new.contains_key(*path));
@@ -107,8 +110,9 @@ pub(super) fn compare(old: &Interface, new: &Interface, news: &str) -> Findings 
     let released: BTreeSet<_> = kept().map(|(path, _, item)| key(path, item)).collect();
     let added =
         || new.iter().filter(|(path, _)| !old.contains_key(*path) && !path.contains("::impl "));
+    let listed: BTreeSet<_> = list.lines().map(str::trim).collect();
     // One name is enough for an item with several paths.
-    let named = added().filter(|(path, _)| news.contains(&mention(path)));
+    let named = added().filter(|(path, _)| listed.contains(short_path(path)));
     let named: BTreeSet<_> = named.map(|(path, item)| key(path, item)).collect();
     for (path, item) in added() {
         let parent = path.rsplit_once("::").unwrap_or_default().0;
@@ -116,8 +120,8 @@ pub(super) fn compare(old: &Interface, new: &Interface, news: &str) -> Findings 
         let is_in_new_parent = new.contains_key(parent) && !old.contains_key(parent);
         if !is_in_new_parent && !named.contains(&key(path, item)) {
             findings.push(format!(
-                "{path}: write `{} in CHANGELOG.md, or move the item into an `internal` module",
-                mention(path)
+                "{path}: add `{}` to {NEW_ITEMS}, or move the item into an `internal` module",
+                short_path(path)
             ));
         }
         if item.is_exhaustive && !released.contains(&key(path, item)) {
@@ -128,10 +132,10 @@ pub(super) fn compare(old: &Interface, new: &Interface, news: &str) -> Findings 
     findings
 }
 
-/// The last two segments of a path, and the end of the code span.
-fn mention(path: &str) -> String {
+/// The last two segments of a path.
+fn short_path(path: &str) -> &str {
     let from = path.rmatch_indices("::").nth(1).map_or(0, |(at, _)| at + 2);
-    format!("{}`", &path[from..])
+    &path[from..]
 }
 
 #[cfg(test)]
@@ -163,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn released_items_remain_and_new_ones_are_announced_and_can_grow() {
+    fn released_items_remain_and_new_ones_are_listed_and_can_grow() {
         let old = interface(&[("Old", an_enum()), ("get", returning(2))]);
         let new = interface(&[
             ("Closed", an_enum()),
@@ -173,13 +177,13 @@ mod tests {
         ]);
         assert_eq!(compare(&old, &old, ""), [""; 0]);
         assert_eq!(
-            compare(&old, &new, "`OpenButSilent` users get `a::Closed` and `a::Open`."),
+            compare(&old, &new, "# a::OpenButSilent\nOpenButSilent\na::Closed\na::Open\n"),
             [
                 "a::Old: a released path must remain",
                 "a::get: the types of a released item must remain",
                 "a::Closed: a new type needs `#[non_exhaustive]` or a private field",
-                "a::OpenButSilent: write `a::OpenButSilent` in CHANGELOG.md, or move the item into an \
-                 `internal` module",
+                "a::OpenButSilent: add `a::OpenButSilent` to checks/released/new-items.txt, or move the \
+                 item into an `internal` module",
             ]
         );
     }
@@ -189,6 +193,6 @@ mod tests {
         let old = interface(&[("Old", an_enum()), ("get", returning(2))]);
         let alias = json!({ "type_alias": { "type": { "resolved_path": { "id": 4 } } } });
         let new = interface(&[("Old", alias), ("get", returning(4)), ("New", an_enum())]);
-        assert_eq!(compare(&old, &new, "`a::New`"), [""; 0]);
+        assert_eq!(compare(&old, &new, "a::New"), [""; 0]);
     }
 }

@@ -31,8 +31,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     }
     describe(workspace, &workspace.path(""), &new_folder)?;
     let (old, new) = (Interface::read(&old_folder)?, Interface::read(&new_folder)?);
-    let news = changelog.split(last).next().unwrap_or_default();
-    let mut findings = items::compare(&old, &new, news);
+    let mut findings = items::compare(&old, &new, &workspace.read(items::NEW_ITEMS)?);
     for (name, description) in old.promised_descriptions() {
         let baseline = folder.join("baseline.json");
         fs::write(&baseline, description.to_string())?;
@@ -89,8 +88,11 @@ fn describe(workspace: &Workspace, sources: &Path, into: &Path) -> Result<(), Fa
     }
     fs::create_dir_all(&written)?;
     for package in fs::read_dir(sources.join("crates"))? {
-        let manifest: toml::Table =
-            fs::read_to_string(package?.path().join("Cargo.toml"))?.parse()?;
+        let package = package?.path();
+        if !package.is_dir() {
+            continue;
+        }
+        let manifest: toml::Table = fs::read_to_string(package.join("Cargo.toml"))?.parse()?;
         let name = manifest["package"]["name"].as_str().unwrap_or_default().replace('-', "_");
         let file = workspace.target().join(format!("doc/{name}.json"));
         if file.exists() && manifest["package"].get("publish").is_none() {
