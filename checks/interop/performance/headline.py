@@ -1,4 +1,4 @@
-"""Checks that the README's first table and its chart have the figures of docs/operators/performance.md.
+"""Checks that the README's first table and its chart have the figures of docs/benchmarks/results.md.
 
 With `--write`, regenerates both from that page.
 """
@@ -14,7 +14,7 @@ import markdown
 from sizes import LATENCIES, LATENCY_MAX_MS, holds, is_served, largest, nodes_of
 
 ROOT = Path(__file__).resolve().parents[3]
-PAGE, README, CHART = "docs/operators/performance.md", "README.md", "docs/images/kubernetes.svg"
+PAGE, README, CHART = "docs/benchmarks/results.md", "README.md", "docs/images/kubernetes.svg"
 
 
 def row(label: str, best: Callable[[list[float]], float], figure: Callable[[str], float], unit: str = "") -> str:

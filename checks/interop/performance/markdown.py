@@ -1,4 +1,4 @@
-"""The form of the tables in docs/operators/performance.md, for printing and reading them."""
+"""The form of the tables in docs/benchmarks/results.md, for printing and reading them."""
 
 import math
 import re

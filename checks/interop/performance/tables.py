@@ -1,4 +1,4 @@
-"""The tables of docs/operators/performance.md. `.ci/side-by-side` runs this, and lists the arguments and variables."""
+"""The tables of docs/benchmarks/results.md. `.ci/side-by-side` runs this, and lists the arguments and variables."""
 
 import json
 import os

@@ -16,7 +16,7 @@ use std::fmt::Write as _;
 
 /// etcd reuses the pages of its database, so a read beside it can fail although nothing is damaged.
 const ATTEMPTS: usize = 3;
-/// The pause for a small store, and for each GB of the database (docs/operators/performance.md).
+/// The pause for a small store, and for each GB of the database (docs/benchmarks/results.md).
 const PAUSE_SECONDS: u64 = 1;
 const PAUSE_SECONDS_PER_GB: u64 = 14;
 

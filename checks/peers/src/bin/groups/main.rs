@@ -1,4 +1,5 @@
-//! Measures hosts of many groups, and prints a Markdown table. The README describes the method.
+//! Measures hosts of many groups, and prints a Markdown table.
+//! `docs/benchmarks/methods.md` describes the method.
 //!
 //!     groups throughput [KIND,... [ROUNDS]]
 //!     groups failures [GROUPS [ROUNDS]]
@@ -75,7 +76,7 @@ fn throughput(kinds: &str, rounds: usize) -> Result<()> {
     if kinds.iter().any(|kind| ["pebble", "tan"].contains(kind))
         && !beside_program("dragonboat")?.exists()
     {
-        return Err("build `dragonboat` first, as the README says".into());
+        return Err("build `dragonboat` first (docs/benchmarks/methods.md)".into());
     }
     let (network, mut table) = (Network::create()?, Table::default());
     // The implementations take turns, because the speed of a machine drifts.

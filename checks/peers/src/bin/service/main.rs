@@ -1,5 +1,5 @@
 //! Compares implementations of one service, a durable map of strings, and prints a Markdown table.
-//! The README describes the method.
+//! `docs/benchmarks/methods.md` describes the method.
 //!
 //!     service [SECONDS [OBJECTS [DIRECTORY]]]
 //!
