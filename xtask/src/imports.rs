@@ -1,6 +1,6 @@
 //! Checks the dependencies between the packages, and that each package names its product.
 //!
-//! `imports/packages.rs` lists the allowed ones, and the tables in ARCHITECTURE.md are generated
+//! `imports/packages.rs` lists the allowed ones, and the tables in `crates/README.md` are generated
 //! from that list. Dev-dependencies follow the same rule: a test that needs a package of a higher
 //! layer belongs to that layer.
 
@@ -37,7 +37,7 @@ const DETERMINISTIC_CLIPPY: &str = "xtask/deterministic.clippy.toml";
 
 const LIST: &str = "xtask/src/imports/packages.rs";
 
-const DOCUMENT: &str = "ARCHITECTURE.md";
+const DOCUMENT: &str = "crates/README.md";
 
 /// Runs all checks of this command.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
@@ -206,17 +206,22 @@ fn check_raft(packages: &[Package], lib: &str) -> Findings {
     findings
 }
 
-/// The tables in ARCHITECTURE.md, one for each product.
+/// The tables in `crates/README.md`, one for each product.
 fn render() -> String {
     let short = |name: &'static str| name.strip_prefix("driftless-").unwrap_or(name);
     let mut tables = String::new();
     for product in PRODUCTS {
-        let _ = writeln!(tables, "\n| {} | what it is | may import |", product.title);
-        tables.push_str("|---|---|---|\n");
+        let _ = writeln!(tables, "\n## {}\n", product.title);
+        tables.push_str("| package | what it is | may import |\n|---|---|---|\n");
         for rule in product.packages {
             let imports: Vec<&str> = rule.imports.iter().copied().map(short).collect();
-            let (name, imports) = (short(rule.name), list(&imports));
-            let _ = writeln!(tables, "| [`{name}`]({}) | {} | {imports} |", rule.folder, rule.what);
+            let imports = list(&imports);
+            let name = short(rule.name);
+            let link = match rule.folder.strip_prefix("crates/") {
+                Some(folder) => folder.to_owned(),
+                None => format!("../{}", rule.folder),
+            };
+            let _ = writeln!(tables, "| [`{name}`]({link}) | {} | {imports} |", rule.what);
         }
     }
     tables + "\n"
@@ -286,8 +291,8 @@ mod tests {
         ];
         assert_eq!(check_imports(&packages), Vec::<String>::new());
         let tables = render();
-        let library = tables.split("\n\n").find(|it| it.starts_with("| The library |")).unwrap();
-        let codec = library.lines().find(|row| row.contains("(crates/codec)")).unwrap();
+        let library = tables.split("\n## ").find(|it| it.starts_with("The library\n")).unwrap();
+        let codec = library.lines().find(|row| row.contains("(codec)")).unwrap();
         assert!(codec.ends_with("| raft |"), "{codec}");
     }
 

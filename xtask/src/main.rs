@@ -48,7 +48,7 @@ Development commands of this workspace.
   cargo xtask h2spec                runs the HTTP/2 conformance suite against a member; needs Go
   cargo xtask imports [--write]     checks the dependencies between the packages (the table in
                                     xtask/src/imports/packages.rs), and that each names its product;
-                                    --write updates ARCHITECTURE.md
+                                    --write updates crates/README.md
   cargo xtask interface             compares the public items with those of the last release, and compiles
                                     the programs of all releases; needs cargo-semver-checks.
                                     --describe DIR only describes the last release, for a cache

@@ -1,6 +1,6 @@
 //! The packages of the workspace, grouped by product, and the packages that each may import.
 
-/// A product and its packages, which have one table in ARCHITECTURE.md.
+/// A product and its packages, which have one table in `crates/README.md`.
 pub(super) struct Product {
     /// The heading of the table, and the first words of the main package's documentation.
     pub(super) title: &'static str,
