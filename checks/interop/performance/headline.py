@@ -18,24 +18,27 @@ PAGE, README, CHART = "docs/benchmarks/results.md", "README.md", "docs/images/ku
 
 
 def row(label: str, best: Callable[[list[float]], float], figure: Callable[[str], float], unit: str = "") -> str:
-    """The better figure is bold."""
+    """The better figure is bold. The last cell has Driftless ÷ etcd."""
     values = [figure("etcd"), figure("Driftless")]
     cells = [f"{value:,.0f}{unit}" for value in values]
     if cells[0] != cells[1]:
         cells[values.index(best(values))] = f"**{best(values):,.0f}{unit}**"
-    return markdown.row([label, *cells]) + "\n"
+    ratio = markdown.cell(values[1] / values[0]) if values[0] else ""
+    return markdown.row([label, *cells, ratio]) + "\n"
 
 
 def rows(page: str) -> list[str]:
     sizes = markdown.find_table(page, LATENCIES[0])
     failovers = {(it["server"], nodes_of(it)): it for it in markdown.find_table(page, "slowest event, ms")}
-    requests = {(it["work"], it["clients"]): it for it in markdown.find_table(page, "CPU time per request, µs: etcd")}
+    our_tool = markdown.find_table(page, "CPU time per request, µs: etcd")
+    etcd_tool = markdown.find_table(page, "99%, ms: etcd")
     nodes = min(nodes for _, nodes in failovers)
 
     def pause(server: str) -> float:
         return markdown.numbers(failovers[server, nodes]["longest pause, ms"])[0]
 
-    def rate(work: str) -> Callable[[str], float]:
+    def rate(table: list[dict[str, str]], work: str) -> Callable[[str], float]:
+        requests = {(it["work"], it["clients"]): it for it in table}
         return lambda server: markdown.numbers(requests[work, "256"][f"requests per second: {server}"])[0]
 
     def memory(server: str) -> float:
@@ -44,13 +47,17 @@ def rows(page: str) -> list[str]:
             raise LookupError(f"there is no line 'With all keys written, … MiB with {server}'")
         return markdown.numbers(found[1])[0]
 
-    within = f"nodes of a generated Kubernetes workload, with 99% of writes and events under {LATENCY_MAX_MS} ms"
+    within = f"nodes of our generated Kubernetes workload, with 99% of writes and events under {LATENCY_MAX_MS} ms"
+    puts = "puts per second, 256 clients"
+    gets = "linearizable gets per second, 256 clients"
     return [
+        row(f"{puts}: etcd's benchmark tool", max, rate(etcd_tool, "put")),
+        row(f"{puts}: our generator", max, rate(our_tool, "put")),
+        row(f"{gets}: etcd's benchmark tool", max, rate(etcd_tool, "linearizable range of one key")),
+        row(f"{gets}: our generator", max, rate(our_tool, "linearizable get")),
         row(within, max, lambda server: largest(sizes, server, holds)),
         row("nodes of that workload, without an error", max, lambda server: largest(sizes, server, is_served)),
         row(f"pause of writes after the leader is killed, {nodes:,} nodes", min, pause, " ms"),
-        row("puts per second, 256 clients", max, rate("put")),
-        row("linearizable gets per second, 256 clients", max, rate("linearizable get")),
         row("memory of the leader, 100,000 keys", min, memory, " MiB"),
     ]
 
@@ -63,7 +70,7 @@ def generate(page: str, readme: str) -> dict[str, str]:
         f"and at {largest(sizes, 'Driftless', holds):,} with Driftless"
     )
     for pattern, text in (
-        (r"(\| Driftless \|\n\|---\|--:\|--:\|\n)(?:\|.*\n)+", "".join(rows(page))),
+        (r"(\| Driftless \| ratio \|\n\|---\|--:\|--:\|--:\|\n)(?:\|.*\n)+", "".join(rows(page))),
         (rf'(<img src="{CHART}"[^>]* alt=")[^"]*', description),
     ):
         readme, count = re.subn(pattern, rf"\g<1>{text}", readme, count=1)
