@@ -59,6 +59,10 @@ type neighbourhood struct {
 
 // TestBadNeighbours runs ordinary clients beside generated ones that cancel, stop reading, ask for much and reconnect,
 // and lets the cluster lose its majority. The ordinary clients must fare no worse than with etcd.
+//
+// An ordinary client runs a watch, a lease, a lock, puts and lists on one connection. It must keep its connection and its
+// lease, and its revisions must never go back. Apart from timeouts and Unavailable, it must see no error that it does not
+// see with etcd. The member must stay within the manual's formula for its memory.
 func TestBadNeighbours(t *testing.T) {
 	requireEtcd(t)
 	random := rand.New(rand.NewSource(*seed))

@@ -80,6 +80,10 @@ type site struct {
 
 // TestSlowClients runs a generated mix of fast, slow, pausing and vanishing clients, with etcd and then with the program.
 // Every write must be executed once, every list must be that of one revision, and the program must answer what etcd answers.
+//
+// The clients list, delete, or read in a transaction. They use gRPC or JSON: directly, through haproxy, or on a simulated
+// narrow link. Meanwhile the listed keys are overwritten and compacted, and an ordinary client without a proxy must be answered
+// within ten seconds. A stalled client repeats its read once, if the server may end it and its library does not repeat it.
 func TestSlowClients(t *testing.T) {
 	if _, err := exec.LookPath("haproxy"); err != nil {
 		fmt.Printf("SKIPPED: %s needs haproxy\n", t.Name())

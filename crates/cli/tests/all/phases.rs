@@ -1,5 +1,7 @@
 //! Every call of the API, from a caller without a user, at a member in each phase of its life. It
 //! gets nothing that a ready member would not give it, and nothing from an older state.
+//!
+//! The member starts, loads a snapshot, joins, was removed, or has no majority.
 
 use crate::common::cluster::Cluster;
 use crate::common::{Client, eventually, failed, get, signal};

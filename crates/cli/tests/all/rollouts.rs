@@ -3,6 +3,9 @@
 //!
 //! A seed selects the version of etcd, the members, TLS, one mishap, and whether the operator rolls back.
 //! The operator waits until each member is ready, and follows the manual.
+//!
+//! A cluster has one to five voters, and may have a learner. In a mishap, one member is down, empty or
+//! replaced, fails halfway, or has a small disk.
 
 use crate::common::migration::{Migration, Stop, write_until};
 use crate::common::{DRIFTLESS, Process, command, eventually, has_etcd, report_skipped, succeeded};

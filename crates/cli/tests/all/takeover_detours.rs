@@ -1,5 +1,8 @@
 //! An operator who leaves the usual path of a migration, with real etcd. The package `takeover` explores
 //! all such paths in a model. These tests show that the real commands behave as that model does.
+//!
+//! They fail the donor, restore a snapshot, put an HTTP proxy between the members, and finish the
+//! migrations in `checks/released/migration`.
 
 use crate::common::migration::Migration;
 use crate::common::{DRIFTLESS, command, driftless, eventually, failed, has_etcd, succeeded};

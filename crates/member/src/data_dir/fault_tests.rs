@@ -1,5 +1,8 @@
 //! A takeover and both rollbacks on the simulated disk, with a power failure, a kill and a full disk at
 //! every operation.
+//!
+//! The power also fails during the next attempt, and any subset of the changes that were not synced survives.
+//! etcd must never start with only a part of its files, or after a fence that other members know of.
 
 use super::simulated::{Fault, Image, boot, crash_images, durably, with_fault};
 use super::{DataDir, ETCD_LOG, EtcdDir, FILES, GUARD, HandBack, Resumed, disk};

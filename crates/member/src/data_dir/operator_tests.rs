@@ -1,4 +1,5 @@
 //! An operator runs random commands and starts, makes mistakes, and is interrupted at any operation.
+//! The operator varies the place of the log, unmounts either volume, mistypes paths, uses copies and deletes old data.
 //!
 //! No acknowledged write is ever deleted, no member starts with an outdated log, and no files of others move.
 //! In the end, the messages lead to a member that serves, and the undos lead back to its first data.

@@ -1,4 +1,5 @@
 //! The cost of an operation does not depend on the number of others, or on idle ones.
+//! At ten times the size, an operation may cost at most 2.5 times as much.
 //!
 //! The test runs itself under Callgrind, which counts instructions. So it does not depend on the speed of the
 //! machine, and sees every loop, also one that a later change adds.

@@ -3,6 +3,10 @@
 //! A seed selects the operations, the order of the faults and the damaged bytes. `model.rs` computes the
 //! states without the store. The commands run as real processes, so a seed does not fix their timing.
 //!
+//! While three members execute the operations, `backup run`, `follow` and `snapshot restore` are killed,
+//! a member is killed or cut off, and the cluster is compacted or restored. The last write of the backup is
+//! lost, and bytes of its files change. For `import`, etcd's log is interrupted or damaged.
+//!
 //! `DRIFTLESS_TEST_SEEDS=100..120` runs other seeds.
 
 mod continuous;

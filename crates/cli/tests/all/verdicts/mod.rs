@@ -1,5 +1,6 @@
 //! The verdict of `driftless status`. Each scenario produces one cause with real processes, and
 //! expects that the verdict names this cause and its member, and nothing else.
+//! A proxy between the members makes the faults of the network, and a preloaded library the slow disk.
 //!
 //! `--nocapture` shows each change of a verdict, with its time.
 
