@@ -4,18 +4,18 @@
 
 use super::flag::{Flag, Support};
 use super::options::{all, sections};
+use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::path::Path;
 
 const INTRODUCTION: &str = "\
 # Configuration
 
-`driftless serve` reads etcd's options: as flags, as environment variables (`ETCD_` and the name in capitals, with `_` for each dash),
-or from a YAML file that `--config-file` names. With a file, all other options are ignored. Durations are written as `1m30s`, in the
-file also as nanoseconds.
+`driftless serve` reads etcd's options from flags such as `--data-dir`, or from variables such as `ETCD_DATA_DIR`. It warns about variables that name
+no option. Write durations as `1m30s`. In the tables, text in square brackets describes a default.
 
-An `ETCD_` or `DRIFTLESS_` variable that names no option gets a warning with the nearest name, and without its value. The variables that
-Kubernetes sets for a Service get none. The client commands warn about `DRIFTLESS_` variables.
+With `--config-file`, the member reads only that YAML file, and ignores all other flags and variables. As in etcd, merge keys (`<<`) are applied, and a
+duration may be a number of nanoseconds.
 
 The `--initial-*` options are used only by a member [without data](operations.md#the---initial--options).
 
@@ -44,10 +44,14 @@ fn page() -> String {
         "\n## Without effect\n\nThese options of etcd are accepted, and the log names those that are \
          given.\n\n| option | it |\n|---|---|\n",
     );
+    let mut names_by_reason: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for flag in all() {
         if let Support::Ignored(why) = flag.support {
-            let _ = writeln!(page, "| `--{}` | {why} |", flag.name);
+            names_by_reason.entry(why).or_default().push(format!("`--{}`", flag.name));
         }
+    }
+    for (why, names) in names_by_reason {
+        let _ = writeln!(page, "| {} | {why} |", names.join(", "));
     }
     page
 }
