@@ -49,9 +49,9 @@ impl CommandLine {
                 path: path.clone(),
                 why: error.to_string(),
             })?;
-            let (in_file, ignored) = file::parse(path, &text)?;
+            let (in_file, file_warnings) = file::parse(path, &text)?;
             given = in_file;
-            warnings.extend(ignored);
+            warnings.extend(file_warnings);
         }
         if let Some(value) = until_stdin_closes {
             given.set(&options::UNTIL_STDIN_CLOSES, value);

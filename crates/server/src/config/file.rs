@@ -9,8 +9,8 @@ use super::flag::{Flag, Kind};
 use super::given::Given;
 use super::options::{self, find, similar};
 use super::values::parse_integer;
-use saphyr::{ScalarStyle, Yaml, YamlLoader};
-use saphyr_parser::Parser;
+use super::yaml::{self, Entry, InvalidMerge, text_of};
+use saphyr::{Mapping, Yaml};
 
 /// The nested maps, and the prefix that their options have on the command line.
 const GROUPS: [(&str, &str); 4] = [
@@ -20,48 +20,77 @@ const GROUPS: [(&str, &str); 4] = [
     ("socket-options", "socket-"),
 ];
 
-/// Parses `text`, the content of the file at `path`. Returns the options, and a warning if it has
-/// unknown keys.
-pub(super) fn parse(path: &str, text: &str) -> Result<(Given, Option<String>), ConfigError> {
+/// Parses `text`, the content of the file at `path`. Returns the options and the warnings.
+pub(super) fn parse(path: &str, text: &str) -> Result<(Given, Vec<String>), ConfigError> {
     // Some editors on Windows write a byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    let mut file = File { path, given: Given::default(), unknown: Vec::new() };
-    let mut loader = YamlLoader::<Yaml<'_>>::default();
-    loader.early_parse(false);
-    loader.allow_duplicate_keys(true);
-    let parsed = Parser::new_from_str(text).load(&mut loader, false);
-    if let Err(error) = parsed.and_then(|()| loader.error().cloned().map_or(Ok(()), Err)) {
-        return Err(file.broken(error.to_string()));
+    let mut file = File::read(path, text, MergeKeys::Expand)?;
+    let mut warnings = Vec::new();
+    if !file.unknown.is_empty() {
+        let keys = file.unknown.join(", ");
+        warnings.push(format!("the configuration file {path}: unknown keys are ignored: {keys}"));
     }
-    match loader.into_documents().first() {
-        Some(Yaml::Mapping(options)) => {
-            for (key, value) in options {
-                file.add_entry(key, value)?;
-            }
+    // In etcd, a merge key overrides the keys before it. Releases up to 0.1.5 applied those keys, and
+    // an upgrade must not change an option such as `data-dir`.
+    for (flag, explicit) in File::read(path, text, MergeKeys::Skip)?.given.iter() {
+        if file.given.text(flag).is_some_and(|merged| merged != explicit) {
+            warnings.push(format!(
+                "the configuration file {path}: `{}` is set before a merge key (`<<`) that has \
+                 another value for it. Driftless uses the explicit value, but etcd uses the merged \
+                 value: remove the option, or move it below the merge key",
+                flag.name
+            ));
         }
-        Some(other) if text_of(other).is_none_or(|text| !text.is_empty()) => {
-            return Err(file.broken("the content must be a map from options to values".to_owned()));
-        }
-        None | Some(_) => {}
+        file.given.set(flag, explicit);
     }
-    let ignored = (!file.unknown.is_empty()).then(|| {
-        format!(
-            "the configuration file {path}: unknown keys are ignored: {}",
-            file.unknown.join(", ")
-        )
-    });
-    Ok((file.given, ignored))
+    Ok((file.given, warnings))
+}
+
+/// How a pass over the file treats YAML's merge keys.
+#[derive(Clone, Copy)]
+enum MergeKeys {
+    Expand,
+    Skip,
 }
 
 /// A configuration file while it is parsed.
 struct File<'a> {
     path: &'a str,
+    merge_keys: MergeKeys,
     given: Given,
     /// Unknown keys, formatted for the warning.
     unknown: Vec<String>,
 }
 
-impl File<'_> {
+impl<'a> File<'a> {
+    fn read(path: &'a str, text: &str, merge_keys: MergeKeys) -> Result<Self, ConfigError> {
+        let mut file = Self { path, merge_keys, given: Given::default(), unknown: Vec::new() };
+        let document = yaml::load(text).map_err(|error| file.broken(error.to_string()))?;
+        match &document {
+            Some(Yaml::Mapping(options)) => {
+                for (key, value) in file.entries(options)? {
+                    file.add_entry(key, value)?;
+                }
+            }
+            Some(other) if text_of(other).is_none_or(|text| !text.is_empty()) => {
+                let why = "the content must be a map from options to values";
+                return Err(file.broken(why.to_owned()));
+            }
+            None | Some(_) => {}
+        }
+        Ok(file)
+    }
+
+    fn entries<'y>(&self, map: &'y Mapping<'y>) -> Result<Vec<Entry<'y>>, ConfigError> {
+        match self.merge_keys {
+            MergeKeys::Skip => Ok(yaml::explicit_entries(map)),
+            MergeKeys::Expand => yaml::merged_entries(map).map_err(|InvalidMerge| {
+                let why = "the value of the merge key `<<` must be a map or a list of maps";
+                self.broken(why.to_owned())
+            }),
+        }
+    }
+
     fn broken(&self, why: String) -> ConfigError {
         ConfigError::BadFile { path: self.path.to_owned(), why }
     }
@@ -74,7 +103,7 @@ impl File<'_> {
         };
         match value {
             Yaml::Mapping(options) => {
-                for (key, value) in options {
+                for (key, value) in self.entries(options)? {
                     let key = text_of(key).unwrap_or_default().to_ascii_lowercase();
                     let prefixed = format!("{prefix}{key}");
                     // These options have different names in nested maps.
@@ -118,23 +147,18 @@ impl File<'_> {
 
 /// Converts a value to the format of the command line.
 fn as_given(flag: &Flag, text: &str) -> String {
-    // Go encodes durations in files as integers, in nanoseconds.
-    if flag.kind == Kind::Duration && parse_integer(text).is_some() {
-        return format!("{}ns", text.replace('_', ""));
+    match (flag.kind, whole_number(text)) {
+        // Go encodes durations in files as integers, in nanoseconds.
+        (Kind::Duration, Some(number)) => format!("{number}ns"),
+        (Kind::Integer, Some(number)) => number.to_string(),
+        _ => text.to_owned(),
     }
-    text.to_owned()
 }
 
-/// The text of a scalar, which is empty for null. `None` for lists and maps.
-fn text_of<'y>(value: &'y Yaml<'_>) -> Option<&'y str> {
-    match value {
-        Yaml::Representation(text, ScalarStyle::Plain, _)
-            if matches!(&**text, "~" | "null" | "Null" | "NULL") =>
-        {
-            Some("")
-        }
-        Yaml::Representation(text, ..) => Some(text),
-        Yaml::Tagged(_, value) => text_of(value),
-        _ => None,
-    }
+/// etcd converts the file to JSON, which turns floats such as `8e9` and `100.0` into integers.
+fn whole_number(text: &str) -> Option<i128> {
+    parse_integer(text).or_else(|| {
+        let float: f64 = text.replace('_', "").parse().ok()?;
+        float.to_string().parse().ok()
+    })
 }

@@ -23,8 +23,10 @@ pub(super) struct Flag {
 /// How a value is written.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// Words or numbers.
+    /// Any text.
     Text,
+    /// An integer; in a configuration file also a whole number such as `8e9`.
+    Integer,
     /// `true` or `false`; without a value it means `true`.
     Switch,
     /// A duration such as `1m30s`; in a configuration file also an integer, in nanoseconds.

@@ -23,6 +23,7 @@ mod tls;
 mod unsupported;
 mod values;
 pub(crate) mod variables;
+mod yaml;
 
 #[cfg(test)]
 mod tests;

@@ -224,6 +224,94 @@ fn values_in_a_file_are_parsed_by_the_type_of_their_option() {
 }
 
 #[test]
+fn whole_numbers_in_a_file_can_have_a_point_or_an_exponent() {
+    let text = "quota-backend-bytes: 8.589934592e+09\nheartbeat-interval: 50.0\nname: 1e3\n\
+                watch-progress-notify-interval: 5e9\ngrpc-keepalive-timeout: 0xF4240\n";
+    let config = in_file(text).unwrap();
+    assert_eq!(config.quota_backend_bytes, Some(8 << 30));
+    assert_eq!(config.heartbeat_interval, Duration::from_millis(50));
+    assert_eq!(config.name, "1e3");
+    assert_eq!(config.progress_notify_interval, Duration::from_secs(5));
+    assert_eq!(config.keepalive_timeout, Duration::from_millis(1));
+    for value in ["1.5", "1e-1", "1e99", "inf", "nan"] {
+        let error = in_file(&format!("max-txn-ops: {value}")).unwrap_err().to_string();
+        assert!(error.contains(value), "{error}");
+    }
+}
+
+#[test]
+fn a_merge_key_can_require_client_certificates() {
+    let common = "listen-client-urls: https://h:1\npeer-transport-security: &mutual\n  \
+                  {client-cert-auth: true, trusted-ca-file: ca, cert-file: p, key-file: q}\n";
+    for text in [
+        "client-transport-security: {<<: *mutual, cert-file: c, key-file: k}",
+        "client-transport-security: {trusted-ca-file: '', <<: *mutual}",
+        "<<: {client-transport-security: {<<: *mutual}}",
+        "client-transport-security: {cert-file: c}\n<<: {client-transport-security: *mutual}",
+    ] {
+        let client = in_file(&format!("{common}{text}")).unwrap().client_tls.options;
+        assert!(client.require_client_certificate, "{text}");
+        assert_eq!(client.trusted_ca_file, Some(PathBuf::from("ca")), "{text}");
+    }
+}
+
+#[test]
+fn merge_keys_have_the_precedence_of_etcd() {
+    let anchors = "x: [&a {name: a, max-txn-ops: 1}, &b {name: b}, &c {<<: *a, name: c}]\n";
+    for (text, name, max_txn_ops) in [
+        ("<<: *a", "a", 1),
+        ("<<: *c", "c", 1),
+        ("<<: [*b, *a]", "b", 1),
+        ("<<: [{name: inline}, *c]", "inline", 1),
+        ("<<: {name: inline, <<: *a}", "a", 1),
+        ("<<: *a\n<<: *b", "b", 1),
+        ("<<: *a\nname: own", "own", 1),
+        ("name: first\n<<: *a\n'name':", "default", 1),
+        ("name: first\n<<: *a\nname: last", "last", 1),
+        ("<<: []", "default", 128),
+        ("<<: !tag {name: tagged}", "tagged", 128),
+        ("!!merge '<<': *a", "a", 1),
+        ("'<<': *a", "default", 128),
+        ("!!str <<: *a", "default", 128),
+        ("name: <<", "<<", 128),
+    ] {
+        let config = in_file(&format!("{anchors}{text}")).unwrap();
+        assert_eq!((config.name.as_str(), config.max_txn_ops), (name, max_txn_ops), "{text}");
+        assert_eq!(config.warnings.len(), 1, "only for unknown keys: {:?}", config.warnings);
+    }
+    // A later group replaces the whole merged group.
+    let text = "<<: {peer-transport-security: {trusted-ca-file: ca}}\npeer-transport-security: {}";
+    assert_eq!(in_file(text).unwrap().peer_tls.options.trusted_ca_file, None);
+}
+
+#[test]
+fn an_option_before_a_merge_key_keeps_its_value_with_a_warning() {
+    let config = in_file("data-dir: own\nname: a\n<<: {data-dir: merged, name: a}").unwrap();
+    assert_eq!(config.data_dir, PathBuf::from("own"));
+    let [warning] = &config.warnings[..] else { panic!("{:?}", config.warnings) };
+    assert!(warning.contains("`data-dir` is set before a merge key"), "{warning}");
+}
+
+#[test]
+fn a_merge_of_anything_but_maps_is_refused() {
+    for value in ["", "text", "[{}, 1]", "[[{}]]", "&itself {<<: *itself}"] {
+        for group in ["", "client-transport-security:\n  "] {
+            let error = in_file(&format!("{group}<<: {value}")).unwrap_err().to_string();
+            assert!(error.contains("`<<` must be a map or a list of maps"), "{value}: {error}");
+        }
+    }
+}
+
+#[test]
+fn the_expansion_of_merge_keys_is_bounded() {
+    let mut lines = vec!["<<: &m0 {name: a}".to_owned()];
+    lines
+        .extend((0..64).map(|level| format!("<<: &m{} {{<<: [*m{level}, *m{level}]}}", level + 1)));
+    let error = in_file(&lines.join("\n")).unwrap_err().to_string();
+    assert!(error.contains("alias expansion"), "{error}");
+}
+
+#[test]
 fn errors_for_unknown_options_suggest_a_similar_one() {
     assert_eq!(
         message(&["--listen-client-url", "x"]),

@@ -28,11 +28,11 @@ macro_rules! value_types {
 
 value_types! {
     bool => bool, Switch, "", |flag, text| switch(flag, text);
-    u32 => u32, Text, "", |flag, text| integer(flag, text, flag.expected);
-    u64 => u64, Text, "", |flag, text| integer(flag, text, flag.expected);
-    i64 => i64, Text, "", |flag, text| integer(flag, text, flag.expected);
-    usize => usize, Text, "", |flag, text| integer(flag, text, flag.expected);
-    Millis => Duration, Text, "MS", |flag, text| milliseconds(flag, text);
+    u32 => u32, Integer, "", |flag, text| integer(flag, text, flag.expected);
+    u64 => u64, Integer, "", |flag, text| integer(flag, text, flag.expected);
+    i64 => i64, Integer, "", |flag, text| integer(flag, text, flag.expected);
+    usize => usize, Integer, "", |flag, text| integer(flag, text, flag.expected);
+    Millis => Duration, Integer, "MS", |flag, text| milliseconds(flag, text);
     Duration => Self, Duration, "TIME", |flag, text|
         parse_duration(text).ok_or_else(|| flag.invalid(text, DURATION));
     String => String, Text, "", |_, text| Ok(text.to_owned());
