@@ -14,6 +14,7 @@ fn the_directories_of_each_release_can_be_opened() {
     let _held = hold_peer_ports(27511);
     check_release("c6999dd3", ["INCR n", ":98251"], ["DECR n", ":98250"]);
     check_release("fe0b28bd", ["RPUSH list e", ":4"], ["RPOP list", "$e"]);
+    check_release("854875d8", ["RPUSH list e", ":4"], ["RPOP list", "$e"]);
 }
 
 /// `write` and `undo` are commands with their replies. `undo` restores the recorded state.

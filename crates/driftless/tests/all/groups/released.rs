@@ -1,7 +1,8 @@
-//! Opens the data directories of three hosts that an earlier release wrote before they were killed.
+//! Opens the data directories of three hosts that an earlier release wrote before they were killed,
+//! and restores their backup.
 
 use super::{start, stop_all};
-use crate::support::fast_elections;
+use crate::support::{fast_elections, reserve_port};
 use driftless::{App, Builder, Bytes, Context, GroupId, Groups, Host, NodeId, TimerId, Typed};
 use driftless_harness::{eventually_async, hold_port};
 use serde::{Deserialize, Serialize};
@@ -10,8 +11,10 @@ use std::fs::{self, File};
 use std::path::Path;
 use std::time::Duration;
 use std::{env, process, thread};
+use tempfile::TempDir;
 
-const RELEASES: [&str; 1] = ["576e2bc1"];
+const RELEASES: [&str; 2] = ["576e2bc1", "854875d8"];
+const RELEASES_WITH_BACKUP: [&str; 1] = ["854875d8"];
 /// The name of the cluster and its peer ports, which the logs contain.
 const CLUSTER: &str = "inventory";
 const PEER_PORTS: [u16; 3] = [41101, 41102, 41103];
@@ -98,26 +101,47 @@ async fn the_hosts_of_each_release_continue_with_their_groups_and_timers() {
     let hold = || PEER_PORTS.into_iter().map(hold_port).collect::<Result<Vec<_>, _>>().ok();
     let _held = eventually_async("the peer ports are free", async || hold()).await;
     for release in RELEASES {
-        let archive = format!("../../checks/released/hosts/{release}.tar.gz");
-        let archive = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join(archive)).unwrap();
-        let home = driftless_harness::directory_for_members();
-        tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();
-        let expected = fs::read_to_string(home.path().join("expected.txt")).unwrap();
-
-        let hosts = start_all(home.path());
-        assert_eq!(hosts[0].groups().await.unwrap().len() as u64, GROUPS);
-        assert_totals(&hosts, &expected).await;
-        // Each group but the last has a reservation.
-        for group in 0..GROUPS - 1 {
-            let stock = hosts[0].group::<Typed<Stock>>(GroupId(group)).await.unwrap();
-            assert_eq!(stock.call(Command::Ship(1)).await, Ok(Some(1)), "group {group}");
-        }
-        stop_all(hosts).await;
-
-        let hosts = start_all(home.path());
-        assert_totals(&hosts, &expected.replace("reserved: 7", "reserved: 0")).await;
-        stop_all(hosts).await;
+        let (home, expected) = unpacked(release);
+        check(|id| start(builder(home.path(), CLUSTER, PEER_PORTS, id)), &expected).await;
     }
+}
+
+#[tokio::test]
+async fn new_hosts_start_from_the_backup_of_each_release() {
+    for release in RELEASES_WITH_BACKUP {
+        let (home, expected) = unpacked(release);
+        let backup = home.path().join("backup");
+        let ports = [(); 3].map(|()| reserve_port());
+        let restore = |id| start(builder(home.path(), "new", ports, id).start_from(&backup));
+        check(restore, &expected).await;
+    }
+}
+
+/// All hosts have the expected totals and the pending timers. New commands survive a restart.
+async fn check(start_host: impl Fn(u64) -> Host, expected: &str) {
+    let hosts = [1, 2, 3].map(&start_host);
+    assert_eq!(hosts[0].groups().await.unwrap().len() as u64, GROUPS);
+    assert_totals(&hosts, expected).await;
+    // Each group but the last has a reservation.
+    for group in 0..GROUPS - 1 {
+        let stock = hosts[0].group::<Typed<Stock>>(GroupId(group)).await.unwrap();
+        assert_eq!(stock.call(Command::Ship(1)).await, Ok(Some(1)), "group {group}");
+    }
+    stop_all(hosts).await;
+
+    let hosts = [1, 2, 3].map(&start_host);
+    assert_totals(&hosts, &expected.replace("reserved: 7", "reserved: 0")).await;
+    stop_all(hosts).await;
+}
+
+/// The files of a release, and the content of its `expected.txt`.
+fn unpacked(release: &str) -> (TempDir, String) {
+    let archive = format!("../../checks/released/hosts/{release}.tar.gz");
+    let archive = File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join(archive)).unwrap();
+    let home = driftless_harness::directory_for_members();
+    tar::Archive::new(flate2::read::GzDecoder::new(archive)).unpack(&home).unwrap();
+    let expected = fs::read_to_string(home.path().join("expected.txt")).unwrap();
+    (home, expected)
 }
 
 /// Linux also gives the peer ports to the connections of other tests. So this runs the current test
@@ -141,14 +165,11 @@ fn has_passed_in_own_network() -> bool {
     true
 }
 
-fn start_all(home: &Path) -> [Host; 3] {
-    [1, 2, 3].map(|id| {
-        let groups = Groups::new().typed(.., |_| Typed::<Stock>::new());
-        let builder =
-            Builder::new(NodeId(id), CLUSTER, home.join(format!("inventory-{id}")), groups);
-        let members = PEER_PORTS.map(|port| format!("127.0.0.1:{port}"));
-        start(builder.options(fast_elections(NodeId(id))).members(members))
-    })
+fn builder(home: &Path, cluster: &str, ports: [u16; 3], id: u64) -> Builder<Groups> {
+    let groups = Groups::new().typed(.., |_| Typed::<Stock>::new());
+    Builder::new(NodeId(id), cluster, home.join(format!("{cluster}-{id}")), groups)
+        .options(fast_elections(NodeId(id)))
+        .members(ports.map(|port| format!("127.0.0.1:{port}")))
 }
 
 async fn assert_totals(hosts: &[Host], expected: &str) {
