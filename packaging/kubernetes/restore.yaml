@@ -31,7 +31,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: restore
-          image: driftless:0.1.5
+          image: driftless:0.1.6
           args: [ARGUMENTS]
           securityContext:
             allowPrivilegeEscalation: false
