@@ -7,6 +7,7 @@
 use crate::client::Connection;
 use crate::failure::Failure;
 use crate::flags::{resolve_flags, words_of_option};
+use crate::help::with_groups;
 use crate::write_out::{WriteOut, set_write_out};
 use clap::{Arg, ArgMatches, Args as _, Command, Parser, value_parser};
 use std::ffi::OsString;
@@ -15,7 +16,7 @@ const WRITE_OUT: &str = "write_out";
 
 /// The commands of `T`. Those with `--json` also get `--write-out`.
 pub(crate) fn commands<T: Parser>() -> Command {
-    with_write_out(T::command()).args_override_self(true)
+    with_groups(with_write_out(T::command())).args_override_self(true)
 }
 
 /// Parses the arguments of this process, and selects the format of its output.

@@ -15,6 +15,7 @@ mod etcd_tools;
 mod failure;
 mod flags;
 mod hand_back;
+mod help;
 mod hexadecimal;
 mod output;
 mod owner;
@@ -61,9 +62,6 @@ Examples:
   driftless member --help               add, remove or replace members
   driftless snapshot save backup.db     back up the cluster, in etcd's format
   driftless backup run ./backup         record all changes, to restore any moment
-  driftless import --help               take over the data of an etcd cluster
-  driftless follow --help               the same while it runs, until you switch
-  driftless app --help                  operate an application of the library
   driftless bench put --seconds 10      measure the speed
   driftless sim --seeds 1000            simulate a thousand clusters with faults
   driftless play                        watch Raft decide, step by step, in a browser

@@ -63,6 +63,8 @@ fn entries(help: &str) -> Vec<(&str, String)> {
         let text = line.trim_start();
         let indent = line.len() - text.len();
         match heading {
+            // The program's own help has groups, such as "Everyday commands".
+            _ if indent == 0 && line.ends_with(" commands:") => heading = Some("Commands"),
             _ if indent == 0 => heading = line.strip_suffix(':'),
             Some(heading @ ("Commands" | "Arguments")) if indent == 2 => {
                 entries.push((heading, text.to_owned()));
