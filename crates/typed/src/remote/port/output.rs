@@ -56,7 +56,8 @@ impl Budget {
         self.used() >= self.bytes_max / 2
     }
 
-    /// Whether to produce an answer or an event of about this size now.
+    /// Whether to produce an answer or an event of about this size now. In a real member, a small one
+    /// has at most 64 KiB.
     pub(super) fn has_room_for(&self, bytes: usize) -> bool {
         let quarters = if bytes <= self.piece_bytes() / 4 { 3 } else { 2 };
         self.used() < self.bytes_max / 4 * quarters

@@ -9,7 +9,9 @@ use driftless_node::raft::Time;
 const STALL_US: u64 = 1_000_000;
 /// This applies while only queries or events wait. Sockets hide the progress of a slow reader for seconds.
 const FROZEN_US: u64 = 30_000_000;
-/// A connection ends if others have waited for so many ticks while it had much to read.
+/// A connection ends if others have waited for so many ticks while it had much to read. That
+/// is three seconds with a long output if commands wait, or with an excessive output if only queries or
+/// events wait.
 const HELD_UP_TICKS_MAX: u32 = 30;
 
 impl Port {
