@@ -1,9 +1,21 @@
 //! The library: a struct and one function become a replicated, durable, linearizable service, with
 //! Raft.
 //!
-//! The struct is the state. A cluster begins with its `Default`, and every member calls
-//! [`App::apply`] with the same commands in the same order. The library handles encoding,
-//! snapshots, locking and retries.
+//! # A first program
+//!
+//! A service needs six names. The library handles encoding, snapshots, locking and retries.
+//!
+//! | name | purpose |
+//! |---|---|
+//! | [`App`] | The trait of your state. Every member calls its `apply` with the same commands in the same order. |
+//! | [`Context`] | Gives `apply` the time, timers and random numbers. |
+//! | [`Typed`] | Turns an `App` into the state machine that a member runs. |
+//! | [`Builder`] | Starts a member, with its data directory and its peers. |
+//! | [`NodeId`] | The number of a member. |
+//! | [`Client`] | Sends commands from any process, and fails over between members. |
+//!
+//! This queue begins with its `Default`. To try it in one process, [`LocalCluster`] takes the place of
+//! the last three names:
 //!
 //! ```
 //! use driftless::{App, Context, LocalCluster, Typed};
@@ -48,25 +60,51 @@
 //! ```
 //!
 //! **The tutorial**, `docs/library/guide.md` in the repository, builds this queue into a service of
-//! three processes. In this reference, begin with [`App`], [`Builder`] and [`Handle`]. Each of them
-//! has an example.
+//! three processes.
 //!
-//! # Items by task
+//! # `Running`, `Handle` or `Host`?
+//!
+//! | | [`Running`] | [`Handle`] | [`Host`] |
+//! |---|---|---|---|
+//! | is | a started member | access to one member in this process | a process with members of many groups |
+//! | comes from | [`Builder::start`] | [`Running::handle`], [`Host::group`] | [`Builder::start_host`] |
+//! | use it to | get the member's handle and addresses | write, read, subscribe and change members | create, move and delete groups |
+//! | is `Clone` | no | yes | yes |
+//! | `stop` stops | the member | the member | all of its members |
+//! | wait for its end with | [`wait`](Running::wait) | [`ended`](Handle::ended) | [`wait`](Host::wait) |
+//!
+//! Dropping these values stops nothing. Other processes use a [`Client`], or a [`HostClient`] for hosts.
+//!
+//! # Further items by topic
+//!
+//! ## Writing a service
 //!
 //! | task | begin with | related items |
 //! |---|---|---|
-//! | Define a service | [`App`], [`Typed`] | [`Reader`], [`Bytes`] |
-//! | Use time, timers and random numbers | [`Context`] | [`TimerId`] |
-//! | Start a member | [`Builder`], [`Running`] | [`NodeId`], [`ClusterId`], [`NodeOptions`], [`LogOptions`], [`StartError`], [`NodeFailure`] |
-//! | Write and read in a member's process | [`Handle::call`], [`Handle::read`] | [`CallError`] |
-//! | Write and read from another process | [`Client`], [`Queries`] | [`ClientPort`], [`RequestId`] |
-//! | Wait for a job, a lock or a change | [`Events`], [`Subscription`] | [`Notice`] |
-//! | Test a service | [`LocalCluster`] | `driftless_sim::simulate` adds crashes, partitions and bad disks |
+//! | Write and read in a member's process | [`Handle::call`], [`Handle::read`] | [`Reader`], [`Bytes`] |
+//! | Read from another process | [`Queries`] | [`ClientPort`] |
+//! | Retry a failed call | [`CallError`] | [`RequestId`] |
+//! | Use time and timers | [`Context`] | [`TimerId`], [`AgreedTime`] |
+//! | Wait for a job, a lock or a change | [`Events`] | [`Subscription`], [`Notice`] |
+//! | Run work on the leader | [`Handle::while_leading`], [`Handle::ask_leader`] | [`RequestHandler`] |
+//! | Test it | [`LocalCluster`] | `driftless_sim::simulate` adds crashes, partitions and bad disks |
+//!
+//! ## Operating a cluster
+//!
+//! | task | begin with | related items |
+//! |---|---|---|
+//! | Configure a member | [`Builder`] | [`ClusterId`], [`NodeOptions`], [`LogOptions`], [`Zone`] |
+//! | Learn why a member has failed | [`StartError`], [`NodeFailure`] | [`SettingError`], [`OpenError`], [`StopReason`] |
 //! | Add and remove members | [`Builder::join_through`], [`Handle::leave`] | [`Members`], [`MemberChange`], [`JoinError`], [`lookup`] |
-//! | Run work on the leader | [`Handle::while_leading`], [`Handle::ask_leader`] | [`RequestHandler`], [`Follower`] |
-//! | Monitor a member | [`Handle::status`], [`Handle::metrics`] | [`Status`], [`Metrics`], [`Report`], [`Election`], [`FullDisks`], [`Comparison`] |
-//! | Back up and restore | [`Handle::export`], [`Builder::start_from`] | [`recover`], [`restore_member`], [`SnapshotError`] |
+//! | Monitor a member | [`Handle::status`], [`Handle::prometheus`] | [`Status`], [`Metrics`], [`Follower`], [`Report`], [`Election`], [`FullDisks`], [`Comparison`] |
+//! | Back up and restore | [`Handle::export`], [`Builder::start_from`] | [`restore_member`], [`SnapshotError`] |
+//! | Recover from a lost majority | [`recover`] | [`Recovered`], [`RecoverError`] |
 //! | Upgrade one member at a time | [`App::VERSION`], [`App::since`] | [`Versions`], [`VersionStatus`] |
+//!
+//! ## Shards and lower layers
+//!
+//! | task | begin with | related items |
+//! |---|---|---|
 //! | Split a service into many groups | [`Host`], [`Groups`] | [`HostClient`], [`GroupId`], [`GroupError`], [`Health`], [`LocalHosts`] |
 //! | Use your own encoding or disk | [`StateMachine`](machine::StateMachine), [`Handle::propose`] | [`Applied`], [`RequestError`] |
 //! | Use only the algorithm | the crate `driftless_raft`, which is `raft` here | [`Position`], [`Role`] |
@@ -90,7 +128,7 @@
 //! # Encryption
 //!
 //! With the feature `tls`, `Builder::tls` encrypts and authenticates the connections between
-//! members.
+//! members. It also covers the client port, unless `ClientPort::tls` gives that its own certificates.
 //!
 //! # Log messages
 //!

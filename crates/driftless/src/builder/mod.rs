@@ -285,6 +285,9 @@ impl<M> Builder<M> {
     ///
     /// An address with the scheme `https` is encrypted, and an address with `http` is not. An
     /// address without a scheme is encrypted if `tls` has a certificate.
+    ///
+    /// This also covers the client port, unless that has [its own](crate::ClientPort::tls)
+    /// certificates. Use a separate CA for clients, because any certificate of this CA may vote.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls(mut self, tls: driftless_tls::Tls) -> Self {
