@@ -76,7 +76,7 @@ fn result_text(recovered: &Recovered, directory: &str) -> String {
     };
     format!(
         "member {:x} is now the only member of cluster {cluster_id:x}\n\
-         Its log ends at index {}, term {}. Acknowledged writes after that entry are lost.\n\
+         Its log ends at index {}, term {}. Acknowledged writes that it lacks are lost.\n\
          {appear}\n\
          Removed: {}. Never start these members again: run `driftless data set-aside` for them.\n\
          Next: start this member with its usual options and the data in {directory}, then add \

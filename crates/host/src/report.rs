@@ -39,7 +39,7 @@ pub(crate) struct LogFacts {
     pub(crate) integrity: Integrity,
     /// The last entry that is known to be committed, and then the last entry of each later range with one term.
     pub(crate) ends: Vec<Position>,
-    /// The membership at the commit index, and then all later ones.
+    /// The membership at the commit index, and then all later ones. An earlier one may precede them.
     pub(crate) memberships: Vec<Membership>,
 }
 
@@ -98,8 +98,22 @@ impl LogFacts {
         position.index <= self.committed().index || end.is_some_and(|end| end.term == position.term)
     }
 
-    /// Whether the group can continue from this log of the member `id`.
+    /// Whether this log of the member `id` is known to have the payloads of its entries.
     pub(crate) fn has_data(&self, id: NodeId) -> bool {
-        self.membership().contains(id) && !self.membership().is_witness(id)
+        self.last_membership_with(id).is_some_and(|members| !members.is_witness(id))
+    }
+
+    /// Whether this log is known to have each committed entry that the member `id` has ever acknowledged. After a
+    /// re-admission, that holds only once the member is a voter again. A log that does not name its member proves nothing.
+    pub(crate) fn remembers(&self, id: NodeId) -> bool {
+        self.integrity == Integrity::Intact
+            && self.last_membership_with(id).is_some_and(|members| {
+                members.is_voter(id) || !members.readmitted.contains_key(&id)
+            })
+    }
+
+    /// A leader that removes itself is not in the last membership of its log.
+    pub(crate) fn last_membership_with(&self, id: NodeId) -> Option<&Membership> {
+        self.memberships.iter().rfind(|members| members.contains(id))
     }
 }

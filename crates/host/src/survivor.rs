@@ -1,94 +1,120 @@
-//! Chooses the log from which a group continues after it has lost its majority.
+//! Chooses the log from which a group continues after it has lost its majority, and says what the surviving logs prove.
 
 use crate::directory::host_of;
-use crate::report::{Integrity, LogFacts};
+use crate::report::LogFacts;
 use crate::summary::name_hosts;
-use driftless_node::raft::NodeId;
+use driftless_node::raft::{Membership, NodeId};
 use std::collections::BTreeMap;
 use std::fmt;
+
+#[cfg(test)]
+mod tests;
 
 /// The chosen member, and the risks of that choice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survivor {
     /// The member with the most up-to-date log.
     pub member: NodeId,
-    /// Whether the members that are gone could commit entries without the others.
-    pub may_lose_commands: bool,
+    pub(crate) risk: Risk,
     /// The hosts whose logs end with entries that the chosen log lacks.
     pub conflicts: Vec<NodeId>,
 }
 
-impl Survivor {
-    /// Chooses among the logs of the surviving members. `None` if none of them has data.
-    pub(crate) fn among(mut logs: BTreeMap<NodeId, &LogFacts>) -> Option<Self> {
-        logs.retain(|id, log| log.has_data(*id));
-        // A log with a higher term can lack an entry that a still later leader has committed (Figure 8).
-        let committed =
-            logs.values().map(|log| log.committed()).max_by_key(|position| position.index)?;
-        let complete = logs.iter().filter(|(_, log)| log.covers(committed));
-        let (&member, chosen) = complete.max_by_key(|(_, log)| (log.last(), log.committed()))?;
+/// How the group could have committed an entry that the chosen log lacks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Risk {
+    /// It could not.
+    None,
+    /// Only after a change of the voters that the chosen log lacks too.
+    MissedChange,
+    /// The other members were a majority.
+    MissedCommands,
+}
 
-        // A re-admitted member has all that it had acknowledged only once it is a voter again.
-        let remembers = |id| {
-            logs.get(&id).is_some_and(|log| {
-                log.integrity == Integrity::Intact && log.membership().is_voter(id)
-            })
-        };
-        let may_lose_commands =
-            chosen.memberships.iter().any(|members| members.is_quorum(|id| !remembers(id)));
-        let conflicting = logs.iter().filter(|(_, log)| !chosen.covers(log.last()));
+impl Survivor {
+    /// Chooses among the logs of the surviving members. `None` if no member has data and `is_eligible`.
+    pub(crate) fn among(
+        logs: &BTreeMap<NodeId, &LogFacts>,
+        is_eligible: impl Fn(NodeId) -> bool,
+    ) -> Option<Self> {
+        let with_data = logs.iter().filter(|(id, log)| log.has_data(**id));
+        let eligible = with_data.clone().filter(|(id, _)| is_eligible(**id));
+        // A log with a higher term can lack an entry that a still later leader has committed (Figure 8).
+        let committed = eligible
+            .clone()
+            .map(|(_, log)| log.committed())
+            .max_by_key(|position| position.index)?;
+        let complete = eligible.filter(|(_, log)| log.covers(committed));
+        let (&member, chosen) = complete.max_by_key(|(_, log)| (log.last(), log.committed()))?;
+        let conflicting = with_data.filter(|(_, log)| !chosen.covers(log.last()));
         Some(Self {
             member,
-            may_lose_commands,
+            risk: Risk::of(chosen, logs),
             conflicts: conflicting.map(|(id, _)| host_of(*id)).collect(),
         })
+    }
+
+    /// `false` if the surviving logs prove that the chosen log has all committed entries.
+    pub fn may_lose_commands(&self) -> bool {
+        self.risk != Risk::None
+    }
+}
+
+impl Risk {
+    /// Nothing is lost if the survivors could elect a candidate with the chosen log.
+    ///
+    /// # Proof
+    ///
+    /// A survivor would vote for that candidate if it remembers its acknowledgements, and its own log is not more
+    /// up-to-date (§5.4.1). A candidate counts the votes in the last membership of its log, committed or not: both sets
+    /// of a joint membership, witnesses too, and no learners. It need not be a voter itself (thesis §4.2.2). With a
+    /// quorum, it would lead a term after all terms so far. By Leader Completeness (§5.4.3), its log then has all
+    /// committed entries, whichever changes of members the other logs contain.
+    ///
+    /// It is not enough that the other members are no quorum, because a leader uses a membership before any follower
+    /// has it. The leader 2 of {1, 2} commits the change to {2} alone. Members 2 and 4 leave the joint membership of
+    /// {1, 2, 3} and {1, 2, 4} without 1 and 3.
+    ///
+    /// But suppose that the chosen log lacks no change of the voters. An entry after its commit index was then committed
+    /// by a majority of the `voters` of one of its memberships, which for a joint membership are also those of its
+    /// successor. If each such majority includes a survivor that would vote, that survivor has the entry. So has the chosen
+    /// log, which is at least as up-to-date.
+    ///
+    /// Like Raft itself, both arguments assume that no disk is an old copy, and that no other recovery has dropped the survivors.
+    fn of(chosen: &LogFacts, logs: &BTreeMap<NodeId, &LogFacts>) -> Self {
+        let would_vote =
+            |id| logs.get(&id).is_some_and(|log| log.remembers(id) && log.last() <= chosen.last());
+        let others_are_majority = |members: &Membership| {
+            Membership::of(members.voters.iter().copied()).is_quorum(|id| !would_vote(id))
+        };
+        if chosen.membership().is_quorum(would_vote) {
+            Self::None
+        } else if chosen.memberships.iter().any(others_are_majority) {
+            Self::MissedCommands
+        } else {
+            Self::MissedChange
+        }
     }
 }
 
 impl fmt::Display for Survivor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let risk =
-            if self.may_lose_commands { "MAY LOSE its last commands" } else { "loses no command" };
-        write!(f, "{risk}, and continues from host {}", host_of(self.member).0)?;
+        let host = host_of(self.member).0;
+        let missed = match self.risk {
+            Risk::None => None,
+            Risk::MissedChange => Some("change of the voters"),
+            Risk::MissedCommands => Some("acknowledged command"),
+        };
+        match missed {
+            None => write!(f, "loses no command, and continues from host {host}")?,
+            Some(missed) => write!(
+                f,
+                "MAY LOSE its last commands, and continues from host {host}; nothing is lost if that host has missed no {missed}"
+            )?,
+        }
         if !self.conflicts.is_empty() {
             write!(f, "; CONFLICTING entries on {} are dropped", name_hosts(&self.conflicts))?;
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use driftless_node::raft::{Membership, Position};
-
-    /// Each log has the term and the index of its last committed entry, and then those of its later ranges.
-    fn choose(logs: &[&[(u64, u64)]]) -> Survivor {
-        let facts = |ends: &&[(u64, u64)]| LogFacts {
-            integrity: Integrity::Intact,
-            ends: ends.iter().map(|&(term, index)| Position::new(term, index)).collect(),
-            memberships: vec![Membership::of((1..=5).map(NodeId))],
-        };
-        let logs: Vec<LogFacts> = logs.iter().map(facts).collect();
-        Survivor::among((1..).map(NodeId).zip(&logs).collect()).unwrap()
-    }
-
-    #[test]
-    fn the_higher_term_wins_over_the_longer_log() {
-        let expected =
-            Survivor { member: NodeId(1), may_lose_commands: true, conflicts: vec![NodeId(2)] };
-        assert_eq!(choose(&[&[(1, 1), (3, 2)], &[(1, 1), (2, 9)]]), expected);
-    }
-
-    #[test]
-    fn a_committed_entry_wins_over_the_higher_term() {
-        assert_eq!(choose(&[&[(2, 2)], &[(1, 1), (3, 2)]]).member, NodeId(1));
-    }
-
-    #[test]
-    fn a_majority_loses_nothing() {
-        let expected =
-            Survivor { member: NodeId(2), may_lose_commands: false, conflicts: Vec::new() };
-        assert_eq!(choose(&[&[(1, 3)], &[(1, 1), (1, 4)], &[(1, 2)]]), expected);
     }
 }

@@ -152,8 +152,11 @@ pub fn recover_hosts(directories: &[PathBuf], file: &Path) -> Result<String, Adm
 
     for (group, survivor) in salvage.groups() {
         match survivor {
-            Some(survivor) if !survivor.may_lose_commands && survivor.conflicts.is_empty() => {
+            Some(survivor) if !survivor.may_lose_commands() => {
                 complete += 1;
+                if !survivor.conflicts.is_empty() {
+                    _ = writeln!(text, "group {}: {survivor}", group.0);
+                }
             }
             Some(survivor) => _ = writeln!(text, "group {}: {survivor}", group.0),
             None => {
@@ -166,8 +169,9 @@ pub fn recover_hosts(directories: &[PathBuf], file: &Path) -> Result<String, Adm
             }
         }
     }
-    if salvage.of_directory.may_lose_commands {
+    if salvage.of_directory.may_lose_commands() {
         text += "Groups that were created last may be missing, and groups that were deleted last may return.\n";
+        text += "These hosts may also have missed a `recover-groups`. This report holds only for groups that were not recovered without them.\n";
     }
     let _ = writeln!(
         text,

@@ -5,7 +5,7 @@ use super::file::{Encoder, GroupHead, Record};
 use crate::directory::{Command, Placement, Slot, State, host_of};
 use crate::files::{Files, GroupDisk};
 use crate::report::{Integrity, LogFacts};
-use crate::survivor::Survivor;
+use crate::survivor::{Risk, Survivor};
 use bytes::Bytes;
 use driftless_node::Replay;
 use driftless_node::codec::EntryKind;
@@ -67,17 +67,13 @@ impl Salvage {
         let choose_among = |placements: &[Placement]| {
             let members = placements.iter().filter_map(|&placement| {
                 let Placement { member, slot, .. } = placement;
-                Some((
-                    member,
-                    (
-                        slot,
-                        hosts.get(&host_of(member))?.facts(
-                            slot,
-                            member,
-                            directory.has_lost_disk(placement),
-                        )?,
-                    ),
-                ))
+                let host = hosts.get(&host_of(member))?;
+                // The surviving directory may end before the registration of a new disk.
+                let is_other_disk = directory
+                    .registration(host_of(member))
+                    .is_some_and(|known| known.incarnation != host.opened.identity.incarnation);
+                let has_lost_disk = is_other_disk || directory.has_lost_disk(placement);
+                Some((member, (slot, host.facts(slot, member, has_lost_disk)?)))
             });
             choose(members.collect())
         };
@@ -86,7 +82,8 @@ impl Salvage {
             if let Some(current) = choose_among(&record.placed) {
                 chosen.insert(group, current);
             } else if let Some(mut old) = choose_among(&record.recoveries.set_aside) {
-                old.survivor.may_lose_commands = true;
+                // The group has continued without these members.
+                old.survivor.risk = Risk::MissedCommands;
                 chosen.insert(group, old);
             }
         }
@@ -142,7 +139,8 @@ impl Salvage {
 }
 
 fn choose(mut members: BTreeMap<NodeId, (Slot, LogFacts)>) -> Option<Chosen> {
-    let survivor = Survivor::among(members.iter().map(|(id, (_, log))| (*id, log)).collect())?;
+    let logs = members.iter().map(|(id, (_, log))| (*id, log)).collect();
+    let survivor = Survivor::among(&logs, |_| true)?;
     let (slot, log) = members.remove(&survivor.member)?;
     Some(Chosen { survivor, slot, log })
 }
@@ -202,7 +200,16 @@ impl StoppedHost {
             log.truncate_from(first);
             integrity = Integrity::Damaged;
         }
-        Some(LogFacts::of(&log, stored.hard_state.commit_index, integrity))
+        let mut facts = LogFacts::of(&log, stored.hard_state.commit_index, integrity);
+        // A leader that has committed its own removal still has its data.
+        if facts.last_membership_with(id).is_none() {
+            let earlier =
+                log.memberships().iter().map(|entry| log.membership_at(entry.index.previous()));
+            if let Some(members) = earlier.rev().find(|members| members.contains(id)) {
+                facts.memberships.insert(0, members.clone());
+            }
+        }
+        Some(facts)
     }
 
     fn open_snapshot(

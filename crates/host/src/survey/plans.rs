@@ -136,7 +136,16 @@ impl Survey {
             }
         }
         let no_data = || format!("no running member on {} has data", name_hosts(&record.hosts()));
-        let survivor = Survivor::among(logs.clone()).ok_or_else(no_data)?;
+        // A member that continued from a log with its own removal would apply that entry, and stop.
+        let is_member = |id| logs[&id].membership().contains(id);
+        let Some(survivor) = Survivor::among(&logs, is_member) else {
+            return Err(Survivor::among(&logs, |_| true).map_or_else(no_data, |removed| {
+                format!(
+                    "the member on host {} has data, but has stored its own removal: stop that host, and read its data with recover-hosts",
+                    host_of(removed.member).0
+                )
+            }));
+        };
         excluded.extend(&survivor.conflicts);
         if self.member(group, survivor.member)?.is_low_on_space {
             return Err(format!("the disk of host {} is nearly full", host_of(survivor.member).0));

@@ -90,3 +90,19 @@ fn only_members_that_are_reported_as_good_count() {
     }
     assert_eq!(verdicts.len(), 5, "{verdicts:?}");
 }
+
+#[test]
+fn a_refused_recovery_names_the_data_of_a_leader_that_has_stored_its_removal() {
+    let group = GroupId(0);
+    let voters: BTreeSet<NodeId> = (1..=3).map(NodeId).collect();
+    let mut leader = report(group, LEADER, &voters, true, &mut Random::new(0)).unwrap();
+    if let MemberState::Running(running) = &mut leader.state {
+        running.log.memberships.push(Membership::of([2, 3].map(NodeId)));
+    }
+    let mut directory = State::default();
+    directory.apply(Command::Create(group, voters)).unwrap();
+    let mut survey = Survey::default();
+    survey.add_round(directory, vec![(LEADER, HostResponse::Members(vec![leader]))]);
+    let why = survey.plan_recoveries(None).remove(&group).unwrap().unwrap_err();
+    assert!(why.starts_with("the member on host 1 has data"), "{why}");
+}

@@ -163,7 +163,7 @@ fn recover_copies<M: StateMachine>(
             cluster.count_on_hosts(HostSituation::HostsRecovered);
             promised.insert(
                 group,
-                if survivor.may_lose_commands {
+                if survivor.may_lose_commands() {
                     0
                 } else {
                     cluster.checker(group).applied_commands().len()

@@ -101,7 +101,7 @@ async fn a_group_continues_from_its_survivor_and_the_dropped_members_keep_their_
     hosts.insert(0, cluster.start(1));
     count(&hosts[0], 1).await;
 
-    let expected = "group 0: MAY LOSE its last commands, and continues from host 1; afterwards on hosts 1, 2, 3\n\n";
+    let expected = "group 0: MAY LOSE its last commands, and continues from host 1; nothing is lost if that host has missed no acknowledged command; afterwards on hosts 1, 2, 3\n\n";
     eventually_async("only one group needs a recovery", async || {
         app(Request::PlanRecovery).starts_with(expected).then_some(())
     })
