@@ -1,7 +1,10 @@
 //! While faults occur, the operator of hosts makes backups, and recovers copies of some hosts' disks. Each resulting
 //! file is restored and checked at once. The cluster itself goes on.
+//!
+//! Faults may let them fail. So the operator does both once more when all members agree, and then they must succeed.
 
 use crate::cluster::Cluster;
+use crate::cluster::member::SimMember;
 use crate::engine::event::{HostWork, Phase, SimEvent};
 use crate::engine::network::Process;
 use crate::operator::restores::{Promised, check_restore};
@@ -9,17 +12,32 @@ use crate::property::{Breach, Check, Property, ensure};
 use crate::report::HostSituation;
 use crate::workload::Workload;
 use crate::workloads::Workloads;
-use driftless_host::internal::{Backup, BackupRequest, Files, HostEvent, HostResponse, Salvage};
+use driftless_host::internal::{
+    Backup, BackupRequest, Files, GroupDisk, HostEvent, HostResponse, Salvage,
+};
 use driftless_node::StartMode;
-use driftless_node::log::{Log, Options};
+use driftless_node::log::{Log, Opened, Options};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Time};
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
 #[derive(Default)]
 pub(crate) struct Backups {
     current: Option<Current>,
     last_request: u64,
+    last_round: LastRound,
+}
+
+/// The backup and the recovery that must succeed.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum LastRound {
+    #[default]
+    NotDue,
+    Due,
+    /// With the backup on this process.
+    Running(Process),
+    Done,
 }
 
 /// A backup in progress.
@@ -33,17 +51,36 @@ struct Current {
 }
 
 impl Backups {
+    /// Begins the last round, again if its host has restarted. All members must agree. Returns whether it has ended.
+    pub(crate) fn finish(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) -> bool {
+        match self.last_round {
+            LastRound::Done => return true,
+            LastRound::Running(host) if cluster.is_running(host) => {}
+            _ => {
+                self.last_round = LastRound::Due;
+                self.current = None;
+                cluster.after(0, SimEvent::BackUp);
+            }
+        }
+        false
+    }
+
     pub(crate) fn on_timer<M: StateMachine>(
         &mut self,
         cluster: &mut Cluster<'_, M>,
         workloads: &mut Workloads<'_, impl Workload<M>>,
     ) -> Check {
-        if cluster.phase != Phase::Faults {
+        let is_last = self.last_round == LastRound::Due;
+        if is_last {
+            self.last_round = LastRound::Done;
+            recover_all_disks(cluster, workloads)?;
+        } else if cluster.phase == Phase::Faults {
+            let pause_us = 100_000 + cluster.random.below(cluster.plan.active_us / 2);
+            cluster.after(pause_us, SimEvent::BackUp);
+            recover_some_disks(cluster, workloads)?;
+        } else {
             return Ok(());
         }
-        let pause_us = 100_000 + cluster.random.below(cluster.plan.active_us / 2);
-        cluster.after(pause_us, SimEvent::BackUp);
-        recover_copies(cluster, workloads)?;
 
         // A backup wakes all groups and gives them snapshots, so half of the seeds have none.
         let is_busy = self.current.as_ref().is_some_and(|current| cluster.is_running(current.host));
@@ -57,6 +94,9 @@ impl Backups {
         else {
             return Ok(());
         };
+        if is_last {
+            self.last_round = LastRound::Running(host);
+        }
         let directory = cluster.host(host).core.directory().read(Clone::clone);
         let promised = directory
             .groups()
@@ -83,8 +123,8 @@ impl Backups {
         else {
             return Ok(());
         };
-        let Some(mut current) = self.current.take().filter(|_| cluster.phase < Phase::Outage)
-        else {
+        let goes_on = cluster.phase < Phase::Outage || self.must_succeed();
+        let Some(mut current) = self.current.take().filter(|_| goes_on) else {
             return Ok(());
         };
         if matches!(response, HostResponse::Failed(_)) {
@@ -92,6 +132,10 @@ impl Backups {
         }
         current.backup.on_response(group, response);
         self.advance(cluster, workloads, current)
+    }
+
+    fn must_succeed(&self) -> bool {
+        matches!(self.last_round, LastRound::Running(_))
     }
 
     fn advance<M: StateMachine>(
@@ -106,10 +150,24 @@ impl Backups {
             .core
             .directory()
             .read(|directory| current.backup.advance(directory, now));
-        // A group may have no majority for a long time.
-        let Ok(requests) = requests else { return Ok(()) };
+        let requests = match requests {
+            Ok(requests) => requests,
+            Err(why) => {
+                // During faults, a group may have no majority for a long time.
+                ensure!(
+                    !self.must_succeed(),
+                    Liveness,
+                    "a backup fails although all hosts work: {why}"
+                );
+                cluster.log(|| format!("the backup fails: {why}"));
+                return Ok(());
+            }
+        };
         current.file.extend(current.backup.take_output());
         if current.backup.is_complete() {
+            if self.must_succeed() {
+                self.last_round = LastRound::Done;
+            }
             cluster.count_on_hosts(HostSituation::BackupRestored);
             return check_restore(cluster, workloads, current.file, &current.promised);
         }
@@ -131,36 +189,87 @@ impl Backups {
 }
 
 /// Recovers the cluster as if all hosts lost power now, and only some of their disks survived.
-fn recover_copies<M: StateMachine>(
+fn recover_some_disks<M: StateMachine>(
     cluster: &mut Cluster<'_, M>,
     workloads: &mut Workloads<'_, impl Workload<M>>,
 ) -> Check {
     let mut logs = Vec::new();
+    let mut has_directory = false;
     for member in cluster.members.values() {
         // No recovery can know that a disk is an old copy, or that it has dropped a write.
         let is_honest = !member.is_damaged()
             && (member.lost.is_none() || member.start_mode == StartMode::ReplaceDisk);
         if is_honest && cluster.random.chance(3, 5) {
-            let copy = member.disk.fork();
-            copy.power_cut(cluster.random.draw());
             // The copy keeps the faults of its disk, such as a lack of space.
-            if let Ok(files) = Files::open(copy)
-                && let Ok(opened) =
-                    Log::open(files.for_log(), None, Options::small(cluster.plan.segment_bytes))
-            {
-                logs.push((files, opened));
+            if let Ok(log) = open_copy(member, cluster.random.draw(), cluster.plan.segment_bytes) {
+                logs.push(log);
+                has_directory |= cluster.committed.is_voter(member.id)
+                    && cluster
+                        .hosts()
+                        .any(|(process, host)| process.member == member.id && host.is_serving);
             }
         }
     }
-    let Ok(salvage) = Salvage::plan(logs) else { return Ok(()) };
+    match Salvage::plan(logs) {
+        Ok(salvage) => check_salvage(cluster, workloads, &salvage),
+        Err(error) if has_directory => Err(recovery_failed(error)),
+        // A host that does not serve may not have received the directory yet.
+        Err(_) => Ok(()),
+    }
+}
+
+/// With the disks of all hosts, whose members agree, a recovery must promise all commands of all groups.
+fn recover_all_disks<M: StateMachine>(
+    cluster: &mut Cluster<'_, M>,
+    workloads: &mut Workloads<'_, impl Workload<M>>,
+) -> Check {
+    let mut logs = Vec::new();
+    for member in cluster.members.values().filter(|member| member.running.is_some()) {
+        logs.push(open_copy(member, cluster.random.draw(), cluster.plan.segment_bytes)?);
+    }
+    let salvage = Salvage::plan(logs).map_err(recovery_failed)?;
+    let survivors: BTreeMap<_, _> = salvage.groups().collect();
+    for group in cluster.group_records().into_keys() {
+        let survivor = survivors.get(&group).copied().flatten();
+        ensure!(
+            cluster.doomed_groups.contains(&group)
+                || survivor.is_some_and(|survivor| !survivor.may_lose_commands()),
+            DurableSurvives,
+            "in a recovery from the disks of all hosts, group {} {}",
+            group.0,
+            survivor.map_or_else(|| "is lost".to_owned(), ToString::to_string)
+        );
+    }
+    check_salvage(cluster, workloads, &salvage)
+}
+
+/// Opens a copy of a host's disk, as it would be after a power failure.
+fn open_copy(
+    host: &SimMember<impl StateMachine>,
+    seed: u64,
+    segment_bytes: u64,
+) -> Result<(Files, Opened<GroupDisk>), Breach> {
+    let copy = host.disk.fork();
+    copy.power_cut(seed);
+    let files = Files::open(copy).map_err(recovery_failed)?;
+    let opened =
+        Log::open(files.for_log(), None, Options::small(segment_bytes)).map_err(recovery_failed)?;
+    Ok((files, opened))
+}
+
+/// Restores the file of a recovery, which must have all commands that the recovery promises.
+fn check_salvage<M: StateMachine>(
+    cluster: &mut Cluster<'_, M>,
+    workloads: &mut Workloads<'_, impl Workload<M>>,
+    salvage: &Salvage,
+) -> Check {
     let mut file = Vec::new();
-    salvage
-        .write(cluster.random.draw(), &mut file)
-        .map_err(|error| Breach(Property::Starts, format!("a recovery fails: {error}")))?;
+    salvage.write(cluster.random.draw(), &mut file).map_err(recovery_failed)?;
     let mut promised = Promised::new();
     for (group, survivor) in salvage.groups() {
         if let Some(survivor) = survivor {
             cluster.count_on_hosts(HostSituation::HostsRecovered);
+            cluster.log(|| format!("in a recovery of copies, group {} {survivor}", group.0));
             promised.insert(
                 group,
                 if survivor.may_lose_commands() {
@@ -172,4 +281,8 @@ fn recover_copies<M: StateMachine>(
         }
     }
     check_restore(cluster, workloads, file, &promised)
+}
+
+fn recovery_failed(error: impl Display) -> Breach {
+    Breach(Property::Starts, format!("a recovery fails: {error}"))
 }
