@@ -3,9 +3,11 @@
 
 use crate::envelope::member_index;
 use crate::member::Member;
+use crate::profile::Profile;
 use crate::situations as at;
 use crate::state::State;
-use driftless_raft::{Index, Membership, NodeId, Position, Role, Term};
+use driftless_raft::internal::woke_at;
+use driftless_raft::{Index, Membership, NodeId, Position, Raft, Role, Term};
 use std::collections::BTreeMap;
 
 /// How often each situation was reached, by its name in [`situations`](crate::situations).
@@ -70,4 +72,27 @@ pub(crate) fn count(state: &State, members: &[&Member], coverage: &mut Coverage)
         at::COMPACTED,
         members.iter().any(|member| member.raft.log_terms().base().index > Index(0)),
     );
+    if state.profile != Profile::Plain {
+        count_of_nodes(members, count);
+    }
+}
+
+/// Counts the situations of check-quorum and quiescence.
+fn count_of_nodes(members: &[&Member], mut count: impl FnMut(&'static str, bool)) {
+    let all = || members.iter().map(|member| &member.raft);
+    let leaders = || all().filter(|raft| raft.role() == Role::Leader);
+    let quiesced = || all().filter(|raft| raft.is_quiesced());
+    count(at::LEADERLESS, leaders().next().is_none() && all().all(|raft| raft.term() == Term(1)));
+    count(at::QUIESCED, quiesced().next().is_some());
+    count(at::WOKEN, all().any(|raft| woke_at(raft).is_some()));
+    let has_successor = |old: &Raft| leaders().any(|new| new.term() > old.term());
+    count(at::QUIESCED_DEPOSED, quiesced().any(has_successor));
+    let is_ahead =
+        |raft: &Raft| raft.followers().any(|(_, it)| it.match_index() < raft.last().index);
+    count(at::QUIESCED_WITHOUT, quiesced().any(is_ahead));
+    let is_quiesced_alone = |raft: &Raft| {
+        let has_no_timeout = raft.election_deadline().is_some() && raft.deadline().is_none();
+        has_no_timeout && quiesced().all(|leader| raft.leader() != Some(leader.id()))
+    };
+    count(at::QUIESCED_ALONE, all().any(is_quiesced_alone));
 }

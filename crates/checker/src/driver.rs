@@ -43,6 +43,7 @@ impl State {
             LocalStep::Action(action) => self.begin(id, &mut member, action, &mut results)?,
         };
         results.inputs.extend(input);
+        self.profile.report_links(&self.rules, id, self.members.len(), &mut member.raft);
         let moment = Moment { now: self.rules.now(), random: 0 };
         while let Some(input) = results.inputs.pop_front() {
             let was_leader = member.raft.role() == Role::Leader;
@@ -86,10 +87,8 @@ impl State {
         message: Message,
         situations: &mut Vec<&'static str>,
     ) -> Option<Shared<Envelope>> {
-        let (from, links) = (node_id(id), &self.rules.links);
-        let ends = (id, member_index(to));
-        let is_linked =
-            links.is_empty() || links.contains(&ends) || links.contains(&(ends.1, ends.0));
+        let from = node_id(id);
+        let is_linked = self.rules.are_linked(id, member_index(to));
         let is_heard = matches!(message, Message::AppendHeard { .. });
         if is_heard && !self.rules.append_heard || !is_linked {
             return None;
@@ -112,7 +111,10 @@ impl State {
     ) -> Result<Option<Input>, Violation> {
         let now = self.rules.now();
         Ok(match action {
-            Action::Campaign(_) => Some(Input::Campaign),
+            Action::Campaign(_) => {
+                results.inputs.extend(self.profile.campaign(&member.raft, now));
+                None
+            }
             Action::Propose(_) => Some(Input::Propose { count: 1 }),
             Action::Change(_, which) => {
                 let changes = self.rules.changes[which].clone();
@@ -189,7 +191,7 @@ impl State {
             results.situations.push(at::WRITE_LOST);
         }
         let (disk, snapshot_stored) = (member.disk.clone(), member.snapshot_stored);
-        *member = Member::new(self.rules.start(id, &disk), disk);
+        *member = Member::new(self.profile.start(&self.rules, id, &disk), disk);
         member.snapshot_stored = snapshot_stored;
         self.rules.enforce(is_compacted_to_snapshot(member))?;
         // Without a mutation, every promise was on disk when it was made.

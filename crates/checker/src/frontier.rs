@@ -92,6 +92,7 @@ impl Frontier {
             history: self.histories.parts[head[2] as usize].clone(),
             budget: self.bounds[head[1] as usize],
             rules: like.rules.clone(),
+            profile: like.profile,
             cache: like.cache.clone(),
             setup: like.setup.clone(),
         };

@@ -14,7 +14,12 @@ pub(crate) fn is_ignored(envelope: &Envelope, receiver: &Member) -> bool {
     // crash any more.
     let kept = if receiver.may_crash { receiver.disk.hard_state } else { raft.hard_state() };
     let has_passed = |term| term <= kept.current_term;
+    let may_quiesce = raft.config().quiesce_after_us.is_some();
     match envelope.message {
+        // These requests end a quiescence, whatever their term is.
+        Message::RequestVote { transfer: false, .. } | Message::PreVote { .. } if may_quiesce => {
+            false
+        }
         Message::RequestVote { term, .. } => {
             let voted = kept.voted_for.is_some_and(|voted_for| voted_for != envelope.from);
             term < kept.current_term || term == kept.current_term && voted

@@ -54,7 +54,7 @@
 //!
 //! `state.rs` has a state of the cluster, and `transition.rs` computes the states that follow from it.
 //! `search.rs` and `deep.rs` contain the two searches, and `invariants.rs` the invariants. `mutation.rs`
-//! lists the rules that can be broken on purpose.
+//! lists the rules that can be broken on purpose. `profile.rs` configures and drives the members as a node does.
 
 mod action;
 mod bounds;
@@ -71,6 +71,7 @@ mod ignored;
 mod invariants;
 mod member;
 mod mutation;
+mod profile;
 mod replay;
 mod rules;
 mod scenes;

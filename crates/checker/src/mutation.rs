@@ -11,29 +11,29 @@ pub(crate) use replication::writes_only_a_term;
 use driftless_raft::{Effects, Input, Moment, Raft};
 
 macro_rules! mutations {
-    ($($mutation:ident: $number:literal, $description:literal;)*) => {
+    ($($(#[$cfg:meta])? $mutation:ident: $number:literal, $description:literal;)*) => {
         /// A rule that is broken on purpose.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[non_exhaustive]
         pub enum Mutation {
-            $(#[doc = $description] $mutation,)*
+            $(#[doc = $description] $(#[$cfg])? $mutation,)*
         }
 
         impl Mutation {
             /// All mutations.
-            pub const ALL: &[Self] = &[$(Self::$mutation,)*];
+            pub const ALL: &[Self] = &[$($(#[$cfg])? Self::$mutation,)*];
 
             /// The number in `docs/contributors/faults.md`. 0 if it is not listed there.
             pub fn number(self) -> u8 {
                 match self {
-                    $(Self::$mutation => $number,)*
+                    $($(#[$cfg])? Self::$mutation => $number,)*
                 }
             }
 
             /// A short description of the fault.
             pub fn description(self) -> &'static str {
                 match self {
-                    $(Self::$mutation => $description,)*
+                    $($(#[$cfg])? Self::$mutation => $description,)*
                 }
             }
         }
@@ -60,6 +60,8 @@ mutations! {
     CountsLearners: 17, "learner counted";
     CountsRemovedLeader: 18, "removed leader counts itself";
     ReadsAlone: 19, "ReadIndex without a quorum round";
+    #[cfg(test)]
+    ReadsWhileQuiesced: 19, "a quiesced leader reads without a quorum round";
     ReadsBeforeOwnTerm: 20, "ReadIndex before an entry of the own term is committed";
     ReusesReadId: 21, "reused read ID";
     LeaseWithoutBound: 22, "lease without drift bound";

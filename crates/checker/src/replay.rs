@@ -6,6 +6,7 @@ use crate::coverage::Coverage;
 use crate::envelope::{Envelope, member_index, node_id};
 use crate::fingerprint::Shared;
 use crate::invariants;
+use crate::profile::Profile;
 use crate::rules::Rules;
 use crate::setup::{disk, empty_disk};
 use crate::state::State;
@@ -74,6 +75,7 @@ fn set_up(lines: &[&str], rules: &Rules) -> Result<State, ReplayError> {
     let mut disks: Vec<Restored> = Vec::new();
     let mut rules =
         Rules { append_heard: true, links: Vec::new(), mutation: None, ..rules.clone() };
+    let mut profile = Profile::Plain;
     for &line in lines {
         let malformed = || ReplayError::Malformed(line.to_owned());
         match line.split(' ').collect::<Vec<_>>()[..] {
@@ -83,6 +85,7 @@ fn set_up(lines: &[&str], rules: &Rules) -> Result<State, ReplayError> {
                 rules.check_quorum = !flags.contains(&"no-check-quorum");
                 rules.lease = flags.contains(&"lease");
                 rules.snapshots_from_followers = flags.contains(&"delegate");
+                profile = Profile::from_flags(flags);
                 disks = vec![Restored::of(Membership::of((0..size).map(node_id))); size];
             }
             ["join", _] => disks.push(empty_disk()),
@@ -96,7 +99,7 @@ fn set_up(lines: &[&str], rules: &Rules) -> Result<State, ReplayError> {
     if disks.is_empty() {
         return Err(ReplayError::Malformed("no members".to_owned()));
     }
-    Ok(State::new(disks, Bounds::UNLIMITED, rules))
+    Ok(State::new_in(profile, disks, Bounds::UNLIMITED, rules))
 }
 
 /// `log S1 term 3 vote S3: 1 1, 2 is S1 S2`

@@ -74,6 +74,12 @@ impl Rules {
         self.lease.then_some(if allows_for_none { 0 } else { 500_000 })
     }
 
+    /// Whether the messages between two members arrive.
+    pub(crate) fn are_linked(&self, one: usize, other: usize) -> bool {
+        let links = &self.links;
+        links.is_empty() || links.contains(&(one, other)) || links.contains(&(other, one))
+    }
+
     pub(crate) fn has_clocks(&self) -> bool {
         self.lease || !self.clock_steps.is_empty()
     }
@@ -83,7 +89,7 @@ impl Rules {
         Time(if self.has_clocks() { 2 * ELECTION_TIMEOUT_US } else { 2_000_000 })
     }
 
-    /// Starts or restarts a member from this disk.
+    /// A member with this disk. `Profile::start` completes its configuration.
     pub(crate) fn start(&self, id: usize, disk: &Restored) -> Raft {
         let mut config = Config {
             pre_vote: self.pre_vote,

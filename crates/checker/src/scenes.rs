@@ -3,6 +3,8 @@
 
 pub(crate) mod lost_disks;
 pub(crate) mod membership;
+#[cfg(test)]
+pub(crate) mod nodes;
 pub(crate) mod reads;
 pub(crate) mod replication;
 pub(crate) mod snapshots;
@@ -68,6 +70,10 @@ impl Mutation {
                 membership::with_witness(bounds, &[&[remove(1)]])
             }
             Self::ReadsAlone => reads::by_quorum(reads::BOUNDS),
+            #[cfg(test)]
+            Self::ReadsWhileQuiesced => {
+                nodes::leader_cut_off(Bounds { reads: 1, ..nodes::FAILOVER }, nodes::rules())
+            }
             Self::ReadsBeforeOwnTerm => reads::commit_known_to_leader_only(),
             Self::ReusesReadId => reads::two_connected(),
             Self::LeaseWithoutBound => reads::by_lease(Bounds { clock_steps: 2, ..reads::BOUNDS }),

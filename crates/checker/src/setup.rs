@@ -7,10 +7,11 @@ use crate::fingerprint::Shared;
 use crate::history::History;
 use crate::member::Member;
 use crate::mutation::Mutation;
+use crate::profile::Profile;
 use crate::rules::Rules;
 use crate::state::State;
 use crate::story;
-use driftless_raft::{LogTerms, Membership, Message, NodeId, Restored, Term, TermRange};
+use driftless_raft::{LogTerms, Membership, Message, NodeId, Restored, Role, Term, TermRange};
 use std::rc::Rc;
 use std::sync::Arc;
 
@@ -33,12 +34,22 @@ pub fn empty_disk() -> Restored {
 impl State {
     /// A cluster of members with these disks, in which no entry is known to be committed.
     pub fn new(disks: Vec<Restored>, bounds: Bounds, rules: Rules) -> Self {
+        Self::new_in(Profile::Plain, disks, bounds, rules)
+    }
+
+    /// [`new`](Self::new) with a profile.
+    pub(crate) fn new_in(
+        profile: Profile,
+        disks: Vec<Restored>,
+        bounds: Bounds,
+        rules: Rules,
+    ) -> Self {
         let mut history = History::default();
         let mut members = Vec::new();
-        let setup = Rc::new(story::beginning(&disks, &rules));
+        let setup = Rc::new(story::beginning(&disks, &rules, profile));
         for (id, disk) in disks.into_iter().enumerate() {
             history.start(node_id(id), &disk);
-            let raft = rules.start(id, &disk);
+            let raft = profile.start(&rules, id, &disk);
             members.push(Shared::new(Member::new(raft, disk)));
         }
         Self {
@@ -47,6 +58,7 @@ impl State {
             history: Shared::new(history),
             budget: bounds,
             rules: Arc::new(rules),
+            profile,
             cache: Rc::default(),
             setup,
         }
@@ -55,13 +67,26 @@ impl State {
     /// A cluster of `voters`, and `others` that may be added to it. S1 leads term 1, and all
     /// voters know that its first entry is committed.
     pub fn with_leader(voters: usize, others: usize, bounds: Bounds, rules: Rules) -> Self {
-        Self::with_leader_by(voters, others, bounds, rules, Self::settled)
+        Self::with_leader_by(Profile::Plain, voters, others, bounds, rules, Self::settled)
     }
 
     /// A cluster that S1 leads with the votes of all voters. So its followers are equal, and a
     /// search can treat them as interchangeable.
     pub fn with_leader_by_all(voters: usize, others: usize, bounds: Bounds, rules: Rules) -> Self {
-        Self::with_leader_by(voters, others, bounds, rules, |state| {
+        Self::with_leader_in(Profile::Plain, voters, others, bounds, rules)
+    }
+
+    /// [`with_leader_by_all`](Self::with_leader_by_all) with a profile.
+    pub(crate) fn with_leader_in(
+        profile: Profile,
+        voters: usize,
+        others: usize,
+        bounds: Bounds,
+        rules: Rules,
+    ) -> Self {
+        Self::with_leader_by(profile, voters, others, bounds, rules, |state| {
+            let state =
+                state.settled_until(|it| it.members[0].value.raft.role() != Role::PreCandidate);
             let mut state = state.after(Action::Sync(0));
             let is_request =
                 |envelope: &Envelope| matches!(envelope.message, Message::RequestVote { .. });
@@ -74,6 +99,7 @@ impl State {
     }
 
     fn with_leader_by(
+        profile: Profile,
         voters: usize,
         others: usize,
         bounds: Bounds,
@@ -86,7 +112,7 @@ impl State {
         let before = Bounds { term_max: 1, elections: 1, heartbeats: 1, ..Bounds::NOTHING };
         let (mutation, keeps_delivered) = (rules.mutation, rules.keeps_delivered);
         let rules = Rules { mutation: None, keeps_delivered: false, ..rules };
-        let state = Self::new(disks, before, rules.clone());
+        let state = Self::new_in(profile, disks, before, rules.clone());
         let state = elect(state.after(Action::Campaign(0)));
         let state = state.after(Action::Heartbeat(0)).settled().with_bounds(bounds);
         state.with_rules(Rules { keeps_delivered, ..rules }).with_mutation(mutation)

@@ -44,3 +44,15 @@ pub const RANKED_LATER: &str = "a member with a later rank is elected";
 pub const READMITTED: &str = "a member that lost its disk votes again";
 /// A candidate has timed out, and may still get the votes of its term.
 pub(crate) const AWAITS_VOTES: &str = "a pre-candidate has the vote of another member";
+/// The leader of a node's cluster has become a follower, or has restarted, before any later term began.
+pub(crate) const LEADERLESS: &str = "the first term has lost its leader";
+/// A leader has stopped its heartbeats.
+pub(crate) const QUIESCED: &str = "a leader is quiesced";
+/// A quiesced leader has not noticed the election of its successor.
+pub(crate) const QUIESCED_DEPOSED: &str = "a quiesced leader has a successor";
+/// A leader on a host has quiesced without a follower that it cannot reach.
+pub(crate) const QUIESCED_WITHOUT: &str = "a quiesced leader has a follower that lacks entries";
+/// A leader has ended a quiescence.
+pub(crate) const WOKEN: &str = "a leader has woken";
+/// A follower expects no heartbeats, although its leader has woken or no longer leads.
+pub(crate) const QUIESCED_ALONE: &str = "a follower is quiesced, and its leader is not";

@@ -16,6 +16,7 @@ use crate::envelope::Envelope;
 use crate::fingerprint::Shared;
 use crate::history::History;
 use crate::member::Member;
+use crate::profile::Profile;
 use crate::rules::Rules;
 use driftless_raft::{Position, Raft, ReadId};
 use std::cell::RefCell;
@@ -34,6 +35,7 @@ pub struct State {
     /// The remaining bounds.
     pub(crate) budget: Bounds,
     pub(crate) rules: Arc<Rules>,
+    pub(crate) profile: Profile,
     pub(crate) cache: Rc<RefCell<Cache>>,
     /// The commands that create the initial state, in the format of a story.
     pub(crate) setup: Rc<Vec<String>>,

@@ -4,6 +4,7 @@
 use crate::action::Action;
 use crate::cache::Cache;
 use crate::envelope::{Envelope, node_id};
+use crate::profile::Profile;
 use crate::rules::Rules;
 use crate::search::{Counterexample, Step};
 use crate::state::{NEW_DISK, State};
@@ -120,7 +121,7 @@ impl State {
 }
 
 /// The lines that set up members with these disks.
-pub(crate) fn beginning(disks: &[Restored], rules: &Rules) -> Vec<String> {
+pub(crate) fn beginning(disks: &[Restored], rules: &Rules, profile: Profile) -> Vec<String> {
     let first = disks[0].trail.membership_at(Index(0)).voters.len();
     let mut flags = vec!["small"];
     let mut flag = |is_set: bool, word| flags.extend(is_set.then_some(word));
@@ -130,6 +131,7 @@ pub(crate) fn beginning(disks: &[Restored], rules: &Rules) -> Vec<String> {
     flag(rules.snapshots_from_followers, "delegate");
     flag(rules.has_clocks(), "ticks");
     flag(!rules.election_ranks.is_empty(), "ranked");
+    flags.extend(profile.flag());
     let mut lines = vec![format!("members {first} {}", flags.join(" "))];
     for (id, disk) in disks.iter().enumerate() {
         let (name, hard_state) = (node_id(id), disk.hard_state);

@@ -8,6 +8,7 @@ mod leadership;
 mod lost_disks;
 mod membership;
 mod mutations;
+mod nodes;
 mod partitions;
 mod random;
 mod reads;

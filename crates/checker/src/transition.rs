@@ -93,9 +93,10 @@ impl State {
             self.network.retain(|other| other.value.from != lost && other.value.to != lost);
         }
         let rules = self.rules.clone();
+        let profile = self.profile;
         self.alter(id, |member| {
             let disk = Restored { replacement: Some(NEW_DISK), ..Restored::default() };
-            *member = Member::new(rules.start(id, &disk), disk);
+            *member = Member::new(profile.start(&rules, id, &disk), disk);
         });
         self.change_history(|history| history.lose_disk(lost));
     }

@@ -115,6 +115,7 @@ impl DeepSearch<'_> {
             history: self.histories.parts[packed.history as usize].clone(),
             budget: self.budgets[packed.budget as usize],
             rules: self.start.rules.clone(),
+            profile: self.start.profile,
             cache: self.start.cache.clone(),
             setup: self.start.setup.clone(),
         }

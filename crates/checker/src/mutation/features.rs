@@ -78,6 +78,10 @@ pub(super) fn step(
                 effects.push(Effect::ReadReady { id: *id, index: commit_index });
             }
         }
+        #[cfg(test)]
+        Mutation::ReadsWhileQuiesced if raft.is_quiesced() => {
+            return step(Mutation::ReadsAlone, raft, moment, input, effects);
+        }
         Mutation::ReadsBeforeOwnTerm => {
             return without_term_start(raft, moment, input, effects);
         }

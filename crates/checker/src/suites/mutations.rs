@@ -52,6 +52,7 @@ found! {
     mutation_17_learner_counted: CountsLearners, CommittedIsDurable;
     mutation_18_removed_leader_counted: CountsRemovedLeader, CommittedIsDurable;
     mutation_19_read_without_quorum: ReadsAlone, ReadIsFresh;
+    mutation_19_read_while_quiesced: ReadsWhileQuiesced, ReadIsFresh;
     mutation_20_read_before_own_term: ReadsBeforeOwnTerm, ReadIsFresh;
     mutation_21_read_id_reused: ReusesReadId, ReadIsFresh;
     mutation_22_lease_without_drift_bound: LeaseWithoutBound, OneLease;

@@ -13,6 +13,7 @@ use super::mutations::print_row;
 use super::random::Random;
 use crate::disk;
 use crate::envelope::node_id;
+use driftless_raft::internal::allow_for_retransmissions;
 use driftless_raft::{
     Config, Effect, Effects, Input, Membership, Memberships, Message, Moment, NodeId, Raft,
     Restored, Role, Term, TermRange, Time,
@@ -100,7 +101,12 @@ impl Network {
                 ..Config::new(node_id(id))
             };
             let moment = Moment { now, random: random.below(u64::MAX) };
-            Raft::new(config, disk.clone(), moment).expect("a sound disk")
+            let mut raft = Raft::new(config, disk.clone(), moment).expect("a sound disk");
+            // With an even seed, the members are configured as in a node.
+            if seed.is_multiple_of(2) {
+                allow_for_retransmissions(&mut raft);
+            }
+            raft
         };
         let members = disks.iter().enumerate().map(member).collect();
         Self { shape, members, now, in_flight: BTreeMap::new(), sent: 0, random }

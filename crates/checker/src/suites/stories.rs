@@ -18,6 +18,7 @@ pub(crate) fn scenes() -> Vec<State> {
         Mutation::SnapshotOverNewer,
         Mutation::SnapshotOldMembership,
         Mutation::ReadsAlone,
+        Mutation::ReadsWhileQuiesced,
         Mutation::LeaseOverTransfer,
         Mutation::LeaseWithoutBound,
         Mutation::KeepsOldLinks,

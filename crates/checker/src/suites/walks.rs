@@ -3,21 +3,23 @@
 //! Five members can reach too many states to visit them all. A walk takes one action after the
 //! other, drawn by weight from a seed: the actions of the other suites, and also disks that
 //! stall, links that break, and snapshots that arrive in part. Every state on the way is
-//! checked.
+//! checked. Further walks use the profiles of nodes, with calm periods in which a cluster can quiesce.
 
 use super::random::Random;
 use crate::coverage::Coverage;
 use crate::envelope::{member_index, node_id};
 use crate::invariants;
+use crate::profile::Profile;
 use crate::search::{Counterexample, Step};
 use crate::situations::{
     CHANGED, COMMITTED, COMMITTED_EARLY, COMMITTED_OLD, COMPACTED, DELEGATED, INSTALLED,
-    JOINT_LEFT, LEADER_REMOVED, LEASED, PROPOSED, READ, READMITTED, REJECTED, TRANSFERRED,
-    TRUNCATED, TWO_LEADERS, WRITE_LOST,
+    JOINT_LEFT, LEADER_REMOVED, LEASED, PROPOSED, QUIESCED, QUIESCED_ALONE, READ, READMITTED,
+    REJECTED, SECOND_TERM, TRANSFERRED, TRUNCATED, TWO_LEADERS, WOKEN, WRITE_LOST,
 };
 use crate::violation::{Check, catch};
 use crate::{Action, Bounds, ClockStep, NEW_DISK, Rules, State};
-use driftless_raft::{Change, Input, Message, Role, SnapshotOutcome};
+use driftless_raft::internal::write_hard_state;
+use driftless_raft::{Change, Effects, Input, Message, Moment, Raft, Role, SnapshotOutcome};
 
 const MEMBERS: usize = 5;
 /// The maximum number of messages in flight. Others are lost.
@@ -45,6 +47,30 @@ const WEIGHTS: &[(&str, u64)] = &[
 
 /// The average number of actions between two other inputs.
 const INPUT_EVERY: u64 = 25;
+/// With quiescence, periods of this number of actions are calm and busy in turn.
+const PERIOD: usize = 100;
+
+/// The situations that the walks of the plain algorithm must reach.
+const SITUATIONS: &[&str] = &[
+    CHANGED,
+    COMMITTED,
+    COMMITTED_EARLY,
+    COMMITTED_OLD,
+    COMPACTED,
+    DELEGATED,
+    INSTALLED,
+    JOINT_LEFT,
+    LEADER_REMOVED,
+    LEASED,
+    PROPOSED,
+    READ,
+    READMITTED,
+    REJECTED,
+    TRANSFERRED,
+    TRUNCATED,
+    TWO_LEADERS,
+    WRITE_LOST,
+];
 
 /// All membership changes that a leader may be asked for.
 fn changes() -> Vec<Vec<Change>> {
@@ -88,7 +114,7 @@ fn clock_steps(random: &mut Random) -> Vec<ClockStep> {
 }
 
 /// The first state: five voters, or three voters and two members that may be added.
-fn beginning(random: &mut Random) -> State {
+fn beginning(profile: Profile, random: &mut Random) -> State {
     let lease = random.below(2) == 0;
     let rules = Rules {
         pre_vote: random.below(2) == 0,
@@ -101,15 +127,24 @@ fn beginning(random: &mut Random) -> State {
         ..Rules::default()
     };
     let voters = if random.below(2) == 0 { 5 } else { 3 };
-    State::with_leader(voters, MEMBERS - voters, Bounds::UNLIMITED, rules)
+    if profile == Profile::Plain {
+        return State::with_leader(voters, MEMBERS - voters, Bounds::UNLIMITED, rules);
+    }
+    let rules = Rules { pre_vote: true, check_quorum: true, ..rules };
+    State::with_leader_in(profile, voters, MEMBERS - voters, Bounds::UNLIMITED, rules)
 }
 
 /// Takes `length` steps, or fails with the first violation.
-fn walk(seed: u64, length: usize, coverage: &mut Coverage) -> Result<(), Counterexample> {
+fn walk(
+    profile: Profile,
+    seed: u64,
+    length: usize,
+    coverage: &mut Coverage,
+) -> Result<(), Counterexample> {
     let mut random = Random::new(seed);
-    let mut state = beginning(&mut random);
+    let mut state = beginning(profile, &mut random);
     let mut steps = Vec::new();
-    for _ in 0..length {
+    for at in 0..length {
         state.budget = Bounds::UNLIMITED;
         if random.below(INPUT_EVERY) == 0 {
             let checked = catch(|| other_input(&mut state, &mut random, coverage));
@@ -117,7 +152,12 @@ fn walk(seed: u64, length: usize, coverage: &mut Coverage) -> Result<(), Counter
                 return Err(Counterexample { violation, steps });
             }
         }
-        let action = draw(&state, &mut random);
+        if profile.quiesces() && random.below(INPUT_EVERY) == 0 {
+            assert_rebase_is_exact(&state, &mut random);
+        }
+        let is_calm = profile.quiesces() && (at / PERIOD).is_multiple_of(2);
+        let calm = if is_calm { draw_calm(&state, &mut random) } else { None };
+        let action = calm.unwrap_or_else(|| draw(&state, &mut random));
         let next = catch(|| state.checked_successor(action, coverage));
         steps.push(Step { state, action });
         match next {
@@ -132,6 +172,40 @@ fn walk(seed: u64, length: usize, coverage: &mut Coverage) -> Result<(), Counter
         }
     }
     Ok(())
+}
+
+/// Asserts that a member takes the same step at a later time as after `Raft::rebase`, by which searches
+/// advance clocks. This fails if `rebase` misses a time, or if a rule looks back further than it allows.
+fn assert_rebase_is_exact(state: &State, random: &mut Random) {
+    let step = |mut raft: Raft, now, input| {
+        let mut effects = Effects::new();
+        raft.step(Moment { now, random: 0 }, input, &mut effects);
+        raft.rebase(now);
+        (raft, effects.list)
+    };
+    for raft in state.members() {
+        let later = state.rules.now().after(random.below(4 * raft.config().election_timeout_us));
+        let mut rebased = raft.clone();
+        let present = rebased.rebase(later);
+        let inbox = state.messages().filter(|envelope| envelope.to == raft.id());
+        let inbox = inbox.map(|it| Input::Receive { from: it.from, message: it.message.clone() });
+        for input in inbox.chain([Input::Wake, Input::Forwarded]) {
+            let real = step(raft.clone(), later, input.clone());
+            assert_eq!(step(rebased.clone(), present, input.clone()), real, "after {input:?}");
+        }
+    }
+}
+
+/// Draws an action that brings the cluster closer to quiescence. `None` if no leader sends heartbeats.
+fn draw_calm(state: &State, random: &mut Random) -> Option<Action> {
+    let leader = state.members().position(|raft| raft.next_heartbeat().is_some())?;
+    let mut actions = state.enabled();
+    actions.retain(|action| matches!(action, Action::Deliver(_) | Action::Sync(_)));
+    if actions.is_empty() {
+        let clocks = Action::AdvanceClocks(state.rules.clock_steps.len() - 1);
+        actions = vec![Action::Heartbeat(leader), Action::Heartbeat(leader), clocks];
+    }
+    Some(actions[random.below(actions.len() as u64) as usize])
 }
 
 /// Draws the next action.
@@ -184,6 +258,19 @@ fn other_input(state: &mut State, random: &mut Random, coverage: &mut Coverage) 
         8..11 if leads => {
             Input::SnapshotProgress { to, term, snapshot: base, received: random.below(9) }
         }
+        11 if state.profile.quiesces() => Input::Forwarded,
+        12 if state.profile == Profile::Host => {
+            state.alter(id, |member| write_hard_state(&mut member.raft));
+            Input::Wake
+        }
+        13 if state.profile == Profile::Host => {
+            // All links work from now on, except the link between these two members, if they differ.
+            let cut = [(id, member_index(to)), (member_index(to), id)];
+            let all = (0..MEMBERS).flat_map(|one| (0..one).map(move |other| (other, one)));
+            let links = all.filter(|link| !cut.contains(link)).collect();
+            *state = state.clone().with_rules(Rules { links, ..state.rules().clone() });
+            Input::Forwarded
+        }
         _ if to != node_id(id) => Input::Disconnected { peer: to },
         _ => return Ok(()),
     };
@@ -192,57 +279,48 @@ fn other_input(state: &mut State, random: &mut Random, coverage: &mut Coverage) 
     invariants::check(state, coverage)
 }
 
-/// Walks with each of these seeds. Asserts that all situations are reached.
-fn walks(seeds: std::ops::Range<u64>, length: usize) {
+/// Walks with each of these seeds. Asserts that these situations are reached.
+fn walks(profile: Profile, seeds: std::ops::Range<u64>, length: usize, situations: &[&str]) {
     let mut coverage = Coverage::new();
     for seed in seeds.clone() {
-        if let Err(counterexample) = walk(seed, length, &mut coverage) {
+        if let Err(counterexample) = walk(profile, seed, length, &mut coverage) {
             let (violation, actions) = (&counterexample.violation, counterexample.steps.len());
             println!("{}", counterexample.narration());
             panic!("seed {seed}: {violation} after {actions} actions");
         }
     }
     println!("{} walks of {length} actions; situations: {coverage:?}", seeds.end - seeds.start);
-    for situation in [
-        CHANGED,
-        COMMITTED,
-        COMMITTED_EARLY,
-        COMMITTED_OLD,
-        COMPACTED,
-        DELEGATED,
-        INSTALLED,
-        JOINT_LEFT,
-        LEADER_REMOVED,
-        LEASED,
-        PROPOSED,
-        READ,
-        READMITTED,
-        REJECTED,
-        TRANSFERRED,
-        TRUNCATED,
-        TWO_LEADERS,
-        WRITE_LOST,
-    ] {
+    for situation in situations {
         assert!(coverage.get(situation).is_some_and(|&times| times > 0), "never: {situation}");
     }
 }
 
 #[test]
 fn random_walks_of_five_members() {
-    walks(100..300, 1_500);
+    walks(Profile::Plain, 100..300, 1_500, SITUATIONS);
+}
+
+#[test]
+fn random_walks_of_five_nodes() {
+    let mut situations =
+        vec![CHANGED, COMPACTED, LEASED, READ, SECOND_TERM, TRANSFERRED, WRITE_LOST];
+    walks(Profile::Node, 0..30, 1_000, &situations);
+    situations.extend([QUIESCED, QUIESCED_ALONE, WOKEN]);
+    walks(Profile::Quiescing, 30..70, 1_000, &situations);
+    walks(Profile::Host, 70..130, 1_000, &situations);
 }
 
 #[test]
 #[ignore = "deep: cargo xtask check --deep"]
 fn deep_g_random_walks_of_five_members() {
-    walks(1_000..2_000, 4_000);
+    walks(Profile::Plain, 1_000..2_000, 4_000, SITUATIONS);
 }
 
 #[test]
 fn the_same_seed_gives_the_same_walk() {
     let coverage = |seed| {
         let mut coverage = Coverage::new();
-        assert!(walk(seed, 300, &mut coverage).is_ok());
+        assert!(walk(Profile::Plain, seed, 300, &mut coverage).is_ok());
         format!("{coverage:?}")
     };
     assert_eq!(coverage(7), coverage(7));
