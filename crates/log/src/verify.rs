@@ -151,6 +151,8 @@ impl fmt::Display for VerifyReport {
                 Some(meta) => writeln!(f, ", after a snapshot at {}", meta.last)?,
                 None => writeln!(f)?,
             }
+            let last = group.trail.last();
+            writeln!(f, "  its last entry has term {} and index {}", last.term, last.index)?;
         }
         for (group, last, wrong) in &self.snapshots {
             let verdict = if wrong.is_some() { "damaged" } else { "intact" };
