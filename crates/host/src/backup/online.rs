@@ -127,9 +127,7 @@ impl Backup {
             return;
         };
         let why = match response {
-            HostResponse::Chunk(chunk)
-                if chunk.offset == 0 || transfer.expected == Some(ChunkId::of(&chunk)) =>
-            {
+            HostResponse::Chunk(chunk) if ChunkId::of(&chunk).is_usable(transfer.expected) => {
                 transfer.step = Step::Write(chunk);
                 return;
             }
@@ -217,5 +215,30 @@ impl Transfer {
 impl ChunkId {
     fn of(chunk: &SnapshotChunk) -> Self {
         Self { snapshot: chunk.meta.last, maker: chunk.maker, offset: chunk.offset }
+    }
+
+    /// Whether this chunk continues the file, or begins a snapshot that is recent enough.
+    ///
+    /// A host that no longer has the expected snapshot begins its newest one, without another read barrier. That
+    /// snapshot is older if the group has left the host and returned meanwhile.
+    fn is_usable(self, expected: Option<Self>) -> bool {
+        expected == Some(self)
+            || self.offset == 0 && expected.is_none_or(|it| it.snapshot <= self.snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backup_begins_again_with_a_newer_snapshot_but_not_with_an_older_one() {
+        let chunk = |index, offset| ChunkId { snapshot: Position::new(1, index), maker: 0, offset };
+        let expected = Some(chunk(20, 64));
+        assert!(chunk(20, 0).is_usable(None));
+        assert!(chunk(20, 64).is_usable(expected));
+        assert!(chunk(21, 0).is_usable(expected));
+        assert!(!chunk(21, 64).is_usable(expected));
+        assert!(!chunk(19, 0).is_usable(expected));
     }
 }
