@@ -1,10 +1,16 @@
 //! Divides the memory and the log's space among the members. The host sets the limits of a node before each event.
 
+use crate::directory::Slot;
 use driftless_node::internal::Memory;
 use driftless_node::log::Room;
+use std::collections::BTreeMap;
 
 #[cfg(test)]
 mod tests;
+
+/// The most space that is kept for members. It fits into the smallest segment beside the reserve, so a claim for
+/// many members needs no more of the disk than a claim for one.
+const KEPT_BYTES_MAX: u64 = 4 << 20;
 
 /// The memory for entries.
 ///
@@ -48,11 +54,16 @@ impl MemoryBudget {
 ///
 /// # Invariants
 ///
-/// `waiting_bytes` is the size of the members' records that the log has been sent, but has not reported.
+/// - `waiting_bytes` is the size of the members' records that the log has been sent, but has not reported.
+/// - `kept_bytes` is the sum of `kept`.
 #[derive(Debug, Default)]
 pub(crate) struct SpaceBudget {
     reported: Room,
     waiting_bytes: u64,
+    /// The space that each member has claimed for its next record. Otherwise, on a slow disk, the same other members
+    /// could take all space after each sync.
+    kept: BTreeMap<Slot, u64>,
+    kept_bytes: u64,
 }
 
 impl SpaceBudget {
@@ -60,6 +71,35 @@ impl SpaceBudget {
     pub(crate) fn free(&self) -> Room {
         let claimed_bytes = self.reported.claimed_bytes.saturating_sub(self.waiting_bytes);
         Room { claimed_bytes, ..self.reported }
+    }
+
+    /// The part of the free space that the member in `slot` may use.
+    pub(crate) fn free_for(&self, slot: Slot) -> Room {
+        let free = self.free();
+        // The last space of a disk is for any member that can free some.
+        if free.low_space {
+            return free;
+        }
+        let own = self.kept.get(&slot).copied().unwrap_or(0);
+        let usable = free.claimed_bytes.saturating_sub(self.kept_bytes) + own;
+        Room { claimed_bytes: usable.min(free.claimed_bytes), ..free }
+    }
+
+    /// A member lacks `bytes`. Returns how much the log must claim for all members that lack space.
+    pub(crate) fn claim(&mut self, slot: Slot, bytes: u64) -> u64 {
+        self.end_claim(slot);
+        if self.kept_bytes + bytes > KEPT_BYTES_MAX {
+            return self.kept_bytes + bytes;
+        }
+        self.kept.insert(slot, bytes);
+        self.kept_bytes += bytes;
+        // Each larger claim may cost a new segment.
+        self.kept_bytes.next_power_of_two()
+    }
+
+    /// The member has used the space that it has claimed, or has stopped.
+    pub(crate) fn end_claim(&mut self, slot: Slot) {
+        self.kept_bytes -= self.kept.remove(&slot).unwrap_or(0);
     }
 
     /// A member sends a record of this size to the log.

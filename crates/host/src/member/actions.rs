@@ -94,6 +94,7 @@ impl Member {
     fn submit_log_job(&mut self, mut job: LogJob, shared: &mut Shared) {
         match &mut job {
             LogJob::Append { record, .. } => {
+                shared.space.end_claim(self.slot);
                 shared.space.reserve(record_bytes(record));
                 // A membership is in force once it is appended, so a new member needs its place now.
                 if record.entries.iter().any(|entry| entry.kind == EntryKind::Membership) {
@@ -113,6 +114,7 @@ impl Member {
             // An empty claim only asks for the free space, which each turn tells the node anyway. The
             // file with the cluster's addresses belongs to the directory's node.
             LogJob::Claim { bytes: 0 } | LogJob::KnowCluster(_) if !self.is_directory() => return,
+            LogJob::Claim { bytes: bytes @ 1.. } => *bytes = shared.space.claim(self.slot, *bytes),
             // The handshake need not wait for the log: the directory's node has made the identity of the
             // peer's disk durable already.
             &mut LogJob::RememberPeer { peer, known } if !self.is_directory() => {
@@ -204,5 +206,6 @@ impl Member {
         self.channels.close_all(shared);
         self.node.limit_memory(Memory::default());
         shared.catch_up.forget(self.slot);
+        shared.space.end_claim(self.slot);
     }
 }

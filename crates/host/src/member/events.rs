@@ -124,7 +124,9 @@ impl Member {
     pub(crate) fn on_log_done(&mut self, mut done: LogDone, shared: &mut Shared) {
         match &mut done {
             // The node must not count on space that the waiting records of other members need.
-            LogDone::Appended { room, .. } | LogDone::Room(room) => *room = shared.space.free(),
+            LogDone::Appended { room, .. } | LogDone::Room(room) => {
+                *room = shared.space.free_for(self.slot)
+            }
             LogDone::Read { id, .. } => {
                 if let Some(peer) = self.node.receiver_of_read(*id) {
                     shared.catch_up.done(host_of(peer), Source::Log, self.slot);

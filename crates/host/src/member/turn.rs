@@ -217,7 +217,7 @@ impl Member {
 
     /// Gives the node its share of the disk space and the memory, which other members may have changed.
     fn set_limits(&mut self, shared: &Shared) {
-        self.node.set_unused_space(shared.space.free().claimed_bytes);
+        self.node.set_unused_space(shared.space.free_for(self.slot).claimed_bytes);
         // The directory must work even if the groups have used all memory.
         if !self.is_directory() {
             self.node.limit_memory(shared.memory.free());

@@ -195,8 +195,11 @@ impl Node {
         {
             self.peers.send(from, &disk_is_full(), actions);
         }
-        let Some(unfitting) = entries.get(fitting) else { return };
-        if let Some(job) = self.storage.space.request_claim(entry_bytes(unfitting.payload.len())) {
+        if fitting == entries.len() {
+            return;
+        }
+        let bytes = entries[fitting..].iter().map(|entry| entry_bytes(entry.payload.len())).sum();
+        if let Some(job) = self.storage.space.request_claim(bytes) {
             actions.push(Action::Log(job));
         }
         entries.truncate(fitting);
