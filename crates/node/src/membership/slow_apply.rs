@@ -5,7 +5,8 @@
 //! have applied the whole batch, and hands over when it has taken twice as long as one of them.
 //!
 //! For example, the leader first asks after 1 s. If a voter confirms at once, the leader hands over
-//! after 2 s. If a command takes 3 s on a voter, the leader has 6 s to finish it.
+//! after 2 s. If a command takes 3 s on a voter, the leader has 6 s to finish it. That also holds if the voter
+//! took 3 s for another recent batch: members that are blocked in turn are equally slow.
 
 use driftless_codec::PeerFrame;
 use driftless_raft::{ChangeRefusal, Index, NodeId, Time};
@@ -18,6 +19,8 @@ const SLOW_AFTER_US_MIN: u64 = 1_000_000;
 const QUESTIONS: u64 = 4;
 /// The leader waits for at most this many of these times after a voter has first confirmed.
 const GRACE_MAX: u64 = 10;
+/// A member remembers its longest batch for this many times its duration.
+const REMEMBERED_TIMES: u64 = 8;
 
 /// A message about the last entry of the leader's batch.
 ///
@@ -60,6 +63,12 @@ pub(crate) struct SlowApply {
     batch: Option<RunningBatch>,
     /// The deadline of the last transfer that a slow batch has caused.
     transfer_until: Time,
+    /// The duration of the longest recent batch.
+    longest_us: u64,
+    /// When the last batch has ended that took at least half as long.
+    long_at: Time,
+    /// The entry about which a leader has asked last, and when it first did.
+    question: Option<(Index, Time)>,
 }
 
 #[derive(Debug)]
@@ -83,24 +92,45 @@ struct Inquiry {
 impl SlowApply {
     pub(crate) fn new(election_timeout_us: u64) -> Self {
         let slow_after_us = election_timeout_us.max(SLOW_AFTER_US_MIN);
-        Self { slow_after_us, batch: None, transfer_until: Time(0) }
+        Self {
+            slow_after_us,
+            batch: None,
+            transfer_until: Time(0),
+            longest_us: 0,
+            long_at: Time(0),
+            question: None,
+        }
     }
 
     /// The state machine applies the batch that follows the entry `after`, or none.
     pub(crate) fn observe(&mut self, now: Time, after: Option<Index>, leads: bool) {
-        match &mut self.batch {
-            Some(batch) if Some(batch.after) == after => {
-                batch.inquiry.take_if(|_| !leads);
-            }
-            batch => {
-                *batch = after.map(|after| RunningBatch {
-                    after,
-                    began: now,
-                    inquiry: None,
-                    has_caused_transfer: false,
-                });
-            }
+        if let Some(ended) = self.batch.take_if(|batch| Some(batch.after) != after)
+            && 2 * now.since(ended.began) >= self.recent_longest_us(now)
+        {
+            let took_us = now.since(ended.began).min(GRACE_MAX * self.slow_after_us);
+            self.longest_us = took_us.max(self.recent_longest_us(now));
+            self.long_at = now;
         }
+        if let Some(after) = after {
+            let new = RunningBatch { after, began: now, inquiry: None, has_caused_transfer: false };
+            self.batch.get_or_insert(new).inquiry.take_if(|_| !leads);
+        }
+    }
+
+    fn recent_longest_us(&self, now: Time) -> u64 {
+        if now.since(self.long_at) < REMEMBERED_TIMES * self.longest_us {
+            self.longest_us
+        } else {
+            0
+        }
+    }
+
+    /// The leader asks about its batch that ends with `last`. Returns whether that batch has taken at least as long
+    /// as any recent batch of this member.
+    pub(crate) fn on_question(&mut self, now: Time, last: Index) -> bool {
+        self.question.take_if(|(about, _)| *about != last);
+        let (_, first_at) = *self.question.get_or_insert((last, now));
+        self.slow_after_us + now.since(first_at) >= self.recent_longest_us(now)
     }
 
     /// The whole process was paused, which says nothing about the state machine.

@@ -41,7 +41,8 @@ impl Node {
         let now = moment.now;
         match probe {
             ApplyProbe::Question(last) => {
-                if last <= self.applier.applied().index && self.can_take_over(now) {
+                let is_faster = self.slow_apply.on_question(now, last);
+                if is_faster && last <= self.applier.applied().index && self.can_take_over(now) {
                     self.peers.send(peer, &ApplyProbe::Confirmation(last).frame(), actions);
                 }
             }

@@ -245,3 +245,27 @@ fn a_quiesced_cluster_is_silent_again_after_the_transfer() {
         cluster.unblock(old);
     }
 }
+
+/// Each state machine finishes its batches only every 4.5 s, and the three do so in turn.
+#[test]
+fn members_that_are_equally_slow_keep_their_leader_until_it_hangs() {
+    let mut cluster = elected(3, options);
+    let mut tokens = 0..;
+    let mut run = |cluster: &mut Cluster, hanging: Option<u64>| {
+        for id in (1..=3).cycle().take(30) {
+            if hanging != Some(id) {
+                cluster.unblock(id);
+                cluster.block([id]);
+            }
+            // The command arrives late, so a follower has no batch for a while.
+            cluster.advance(SECOND);
+            cluster.propose(cluster.leader(), tokens.next().unwrap(), "command");
+            cluster.advance(SECOND / 2);
+        }
+        cluster.highest_term()
+    };
+    let term = run(&mut cluster, None);
+    assert_eq!(run(&mut cluster, None), term);
+    let leader = cluster.leader();
+    assert_eq!(run(&mut cluster, Some(leader)), term.next());
+}
