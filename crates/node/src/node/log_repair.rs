@@ -163,7 +163,7 @@ impl Node {
         let term = self.raft.term().max(request_term);
         let request = SnapshotRequest { to, term, leader: to, least, resume: None };
         self.begin_sending_snapshot(moment, request, actions);
-        if !self.snapshots.mark_requested(to) {
+        if self.snapshots.sending_to(to).is_none() {
             // The Raft algorithm has not requested this snapshot, and must not be told that it failed.
             self.steps.cancel_last();
         }

@@ -110,12 +110,15 @@ impl Node {
         // While a transfer waits for its snapshot, acknowledgements belong to an earlier one.
         let Some(sending) = self.snapshots.sending_chunks_to(from) else { return };
         let (ours, leader) = (sending.term, sending.leader);
-        let is_crossed = self.snapshots.acknowledged(moment.now, from, received);
+        // If two members send snapshots, each makes the receiver discard the chunks of the other. Only the leader
+        // continues then. A delegate may not know that the leader has replaced it.
+        let is_crossed =
+            self.snapshots.acknowledged(moment.now, from, received) && leader != self.raft.id();
         if term > ours {
             let why = format!("the follower is already in term {term}");
             self.sending_failed(moment, from, ours, why, actions);
         } else if is_crossed {
-            let why = "another member also sends it a snapshot".into();
+            let why = "the receiver has begun another snapshot".into();
             self.sending_failed(moment, from, ours, why, actions);
         } else if done {
             self.snapshots.end_sending(from);

@@ -50,8 +50,6 @@ struct Sending {
     last_ack: Time,
     /// Whether the transfer waits for a snapshot that is still being saved.
     waits: bool,
-    /// Whether the receiver requested the snapshot, and not the algorithm.
-    is_requested: bool,
     /// The number of bytes that the receiver has acknowledged.
     received: u64,
     window: Window,
@@ -353,14 +351,8 @@ impl Snapshots {
             self.wanted = !self.saving;
         }
         let window = Window::new(request.resume.filter(|_| !waits).unwrap_or_default());
-        let sending =
-            Sending { request, last_ack: now, waits, is_requested: false, received: 0, window };
+        let sending = Sending { request, last_ack: now, waits, received: 0, window };
         self.sending.insert(request.to, sending);
-    }
-
-    /// Records that `to` itself has requested its transfer. Returns false if there is none.
-    pub(crate) fn mark_requested(&mut self, to: NodeId) -> bool {
-        self.sending.get_mut(&to).map(|sending| sending.is_requested = true).is_some()
     }
 
     /// The transfer to `to`, even if it waits for a snapshot.
@@ -388,16 +380,12 @@ impl Snapshots {
         }
     }
 
-    /// `from` has `received` bytes. Returns whether this transfer must give way to another
-    /// transfer.
-    ///
-    /// If two members send snapshots, each makes the receiver discard the chunks of the other. The
-    /// transfer that the leader requested continues.
+    /// `from` has `received` bytes. Returns whether it had more before.
     pub(crate) fn acknowledged(&mut self, now: Time, from: NodeId, received: u64) -> bool {
         let Some(sending) = self.sending.get_mut(&from) else { return false };
-        let is_crossed = sending.is_requested && received < sending.received;
+        let has_discarded = received < sending.received;
         (sending.last_ack, sending.received) = (now, received);
-        is_crossed
+        has_discarded
     }
 
     /// The chunks in flight to `to`.

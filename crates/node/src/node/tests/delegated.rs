@@ -151,3 +151,16 @@ fn a_delegated_transfer_ends_if_the_leader_crashes() {
     cluster.start(leader);
     assert_caught_up(&mut cluster, follower);
 }
+
+/// The leader has lost a link to its delegate, and sends the snapshot itself. The delegate does not know that.
+#[test]
+fn a_delegate_gives_way_if_the_receiver_discards_its_chunks() {
+    let (mut cluster, _, follower, other) = with_lagging_follower(frequent_snapshots);
+    run_until_received(&mut cluster, follower, 30);
+    // The first chunk of another sender has this effect.
+    cluster.members.get_mut(&follower).expect("a member").disk.partial.clear();
+    cluster.settle();
+    let gives_way = |report: &Report| matches!(report, Report::SnapshotNotSent { .. });
+    assert!(cluster.members[&other].reports.iter().any(gives_way));
+    assert_caught_up(&mut cluster, follower);
+}
