@@ -166,6 +166,9 @@ impl Membership {
                     return Err(ChangeRefusal::NotMember(id));
                 }
             }
+            // A repeated request may arrive after the promotion, and must not undo it.
+            Change::Readmit { id, incarnation }
+                if self.contains(id) && self.readmitted.get(&id) == Some(&incarnation) => {}
             Change::Readmit { id, incarnation } => {
                 if self.voters.remove(&id) {
                     self.returning.insert(id);
