@@ -1,7 +1,7 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
 use crate::raft::Raft;
-use crate::types::{NodeId, Time};
+use crate::types::{NodeId, Round, Time};
 
 /// Sets the peers that the driver can send to. A leader then quiesces without the others, so the driver
 /// must end the quiescence when it reaches one of them.
@@ -28,4 +28,16 @@ pub fn woke_at(raft: &Raft) -> Option<Time> {
 /// Makes the next step write a record, which contains the commit index.
 pub fn write_hard_state(raft: &mut Raft) {
     raft.server.outbox.write_hard_state();
+}
+
+/// The newest round that this member has opened as leader.
+pub fn round(raft: &Raft) -> Round {
+    raft.role.as_leader().map_or(Round(0), |leader| leader.round)
+}
+
+/// The newest round that `id` has answered, if a transfer or a change may rely on that follower now.
+pub fn answered_round(raft: &Raft, id: NodeId, now: Time) -> Option<Round> {
+    let leader =
+        raft.role.as_leader().filter(|leader| leader.has_answered(id, &raft.server, now))?;
+    leader.followers.get(id).map(|progress| progress.round_heard)
 }

@@ -30,7 +30,7 @@ pub struct Progress {
     pub(crate) round_missed: Round,
     /// When the round in `round_heard` was sent, or slightly earlier.
     pub(crate) heard_at: Time,
-    /// When the follower's last answer to a new round or to new entries arrived, or when a quiescence ended. On a
+    /// When the follower's last answer to a new round or to new entries arrived. On a
     /// narrow or lossy link, answers can be older than an election timeout, so a lease must not rely on this.
     pub(crate) active_at: Time,
     /// The number of heartbeats since the follower last stored new entries or had the whole

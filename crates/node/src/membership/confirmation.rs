@@ -4,7 +4,8 @@
 //! one member and remove another within that time, and the cluster could never commit this change.
 
 use crate::retry::RETRY_AFTER_US;
-use driftless_raft::{Change, NodeSet, Raft, Time};
+use driftless_raft::internal::{answered_round, round};
+use driftless_raft::{Change, NodeSet, Raft, Round, Term, Time};
 
 /// The leader forgets a request that is not repeated for an election timeout and this time.
 const REPEATED_WITHIN_US: u64 = 2 * RETRY_AFTER_US;
@@ -18,31 +19,38 @@ pub(crate) struct Confirmation {
 #[derive(Debug)]
 struct Request {
     voters: NodeSet,
-    first_at: Time,
+    term: Term,
+    /// The last round before the first attempt.
+    round: Round,
     last_at: Time,
 }
 
 impl Confirmation {
-    /// Whether `changes` must wait for answers. The requester then repeats them. After an election timeout at the
-    /// latest, the algorithm accepts or refuses them.
+    /// Whether `changes` must wait for answers. The requester then repeats them. If a follower stays silent
+    /// for an election timeout, the algorithm decides without it.
     pub(crate) fn must_wait(&mut self, now: Time, leader: &Raft, changes: &[Change]) -> bool {
         let Ok(target) = leader.membership().changed(changes) else { return false };
         if target.voters == leader.membership().voters {
             return false;
         }
         let timeout_us = leader.config().election_timeout_us;
-        self.requests.retain(|it| now.since(it.last_at) < timeout_us + REPEATED_WITHIN_US);
+        self.requests.retain(|it| {
+            it.term == leader.term() && now.since(it.last_at) < timeout_us + REPEATED_WITHIN_US
+        });
         let earlier = self.requests.extract_if(.., |it| it.voters == target.voters).next();
-        let first_at = earlier.map_or(now, |request| request.first_at);
-        let has_quorum_since = |since: Time| {
-            let has_answered =
-                |id| leader.followers().any(|(of, it)| of == id && it.heard_at() >= since);
-            target.is_quorum(|id| id == leader.id() || has_answered(id))
+        let round = earlier.map_or(round(leader), |request| request.round);
+        let has_quorum_after = |round: Round| {
+            target
+                .is_quorum(|id| id == leader.id() || answered_round(leader, id, now) > Some(round))
         };
-        let must_wait =
-            has_quorum_since(Time(now.0.saturating_sub(timeout_us))) && !has_quorum_since(first_at);
+        let must_wait = has_quorum_after(Round(0)) && !has_quorum_after(round);
         if must_wait {
-            self.requests.push(Request { voters: target.voters, first_at, last_at: now });
+            self.requests.push(Request {
+                voters: target.voters,
+                term: leader.term(),
+                round,
+                last_at: now,
+            });
         }
         must_wait
     }

@@ -71,11 +71,11 @@ impl LeadershipTransfers {
         self.refusal.take()
     }
 
-    /// Handles the end of a transfer to `to`. If the transfer timed out, so does the request.
-    pub(crate) fn ended(&mut self, to: NodeId, outcome: TransferOutcome) {
+    /// Handles the end of a transfer to `to`. If the transfer timed out, so does the request at `fails_at`.
+    pub(crate) fn ended(&mut self, to: NodeId, outcome: TransferOutcome, fails_at: Time) {
         if outcome == TransferOutcome::TimedOut {
             for transfer in self.waiting.iter_mut().filter(|transfer| transfer.to == to) {
-                transfer.deadline = Time(0);
+                transfer.deadline = transfer.deadline.min(fails_at);
             }
         }
     }

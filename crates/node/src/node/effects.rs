@@ -3,7 +3,7 @@
 use crate::node::Node;
 use crate::node::elections::StepInput;
 use crate::port::{Action, StopReason};
-use crate::replication::Permission;
+use crate::replication::{Permission, split_backlog};
 use crate::retry::HOUSEKEEPING_US;
 use crate::snapshots::SnapshotRequest;
 use crate::storage::ReadPurpose;
@@ -11,6 +11,7 @@ use crate::storage::cache::cost;
 use driftless_codec::frame::AppendHead;
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::SnapshotMeta;
+use driftless_raft::progress::Flow;
 use driftless_raft::{
     Effect, Index, Input, Message, Moment, NodeId, ReadId, ReadRefusal, SnapshotOutcome, Term, Time,
 };
@@ -103,7 +104,12 @@ impl Node {
             Effect::RefuseTransfer { reason } => self.changes.transfers.refuse(reason),
             Effect::TransferEnded { to, outcome } => {
                 self.changes.mark_due();
-                self.changes.transfers.ended(to, outcome);
+                // A target that has the whole log was told to start its election. Over slow links, that news is late.
+                let last = self.raft.last().index;
+                let was_told =
+                    self.raft.followers().any(|(id, it)| id == to && it.match_index() == last);
+                let wait_us = if was_told { self.options.raft.election_timeout_us } else { 0 };
+                self.changes.transfers.ended(to, outcome, moment.now.after(wait_us));
             }
             Effect::Apply { through } => self.allow_applying(through, actions),
             Effect::Restore { snapshot } => {
@@ -175,11 +181,14 @@ impl Node {
             return;
         }
         if let Some(entries) = self.storage.payloads.range(first, last_max, bytes_max) {
+            self.replication.notices.entries_sent(to, term, head.round, moment.now);
+            if first <= head.leader_commit || self.is_probed(to) {
+                return self.send_backlog(&permission, &entries.to_entries(), actions);
+            }
             let last = Index(head.prev_log.index.0 + entries.count() as u64);
             let bytes = entries.bytes();
             let frame = self.replication.frame(&permission, last, entries.iter());
             self.peers.send_frame(to, frame, actions);
-            self.replication.notices.entries_sent(to, term, head.round, moment.now);
             self.steps.then(Input::Sent { to, term, last, bytes });
         } else {
             actions.push(self.storage.read(
@@ -191,19 +200,36 @@ impl Node {
         }
     }
 
-    /// Sends entries that were read from the log.
-    pub(super) fn send_read_entries(
+    /// Sends entries to a follower that is behind, in small frames.
+    ///
+    /// A follower hears nothing else while a frame travels. If that took an election timeout, a new term would
+    /// begin, the follower would reject the frame, and the next leader would send it again.
+    pub(super) fn send_backlog(
         &mut self,
         permission: &Permission,
         entries: &[Entry],
         actions: &mut Vec<Action>,
     ) {
-        let &Permission { to, head, .. } = permission;
-        let last = Index(head.prev_log.index.0 + entries.len() as u64);
-        let bytes = cost(entries) as u64;
-        let frame = self.replication.frame(permission, last, entries.iter());
-        self.peers.send_frame(to, frame, actions);
-        self.steps.then(Input::Sent { to, term: head.term, last, bytes });
+        let &Permission { to, mut head, witness } = permission;
+        // The algorithm continues after the first entries that a probed follower acknowledges.
+        let frames_max = if self.is_probed(to) { 1 } else { usize::MAX };
+        let mut bytes = 0;
+        for part in split_backlog(entries, self.options.raft.election_timeout_us).take(frames_max) {
+            let last = part.last().expect("a part has an entry").position;
+            let frame =
+                self.replication.frame(&Permission { to, head, witness }, last.index, part.iter());
+            self.peers.send_frame(to, frame, actions);
+            head.prev_log = last;
+            bytes += cost(part) as u64;
+        }
+        self.steps.then(Input::Sent { to, term: head.term, last: head.prev_log.index, bytes });
+    }
+
+    /// Whether this leader does not know yet where the log of `follower` ends.
+    fn is_probed(&self, follower: NodeId) -> bool {
+        self.raft
+            .followers()
+            .any(|(id, it)| id == follower && matches!(it.flow(), Flow::Probe { .. }))
     }
 
     /// Informs a witness of the newest snapshot. A witness does not need its data.

@@ -78,7 +78,7 @@ impl Node {
                             && entries.iter().all(is_in_log)
                             && !entries.is_empty() =>
                     {
-                        self.send_read_entries(&permission, &entries, actions);
+                        self.send_backlog(&permission, &entries, actions);
                     }
                     Err(ReadFailure::Damaged(position)) if log_terms.contains(position) => {
                         if self.snapshots.to_send().is_some()

@@ -7,7 +7,7 @@ use crate::node::Node;
 use crate::port::{Action, Answer, Report, RequestError, RequestToken};
 use crate::requests::refuse;
 use driftless_codec::{EntryKind, PeerFrame};
-use driftless_raft::internal::woke_at;
+use driftless_raft::internal::{answered_round, woke_at};
 use driftless_raft::{
     Change, ChangeRefusal, Index, Input, Moment, NodeId, Role, Time, TransferRefusal,
 };
@@ -190,9 +190,12 @@ impl Node {
         let Transfer { to, deadline, .. } = transfer;
         // The target would refuse all writes until it has handed the leadership back.
         let space = &self.storage.space;
-        let is_recent = |at| moment.now.since(at) < self.options.raft.election_timeout_us;
         let heard_at = self.raft.followers().find(|(id, _)| *id == to).map(|(_, it)| it.heard_at());
-        let is_full = heard_at.is_some_and(|at| is_recent(at) && space.was_full(to, at));
+        let has_answered = answered_round(&self.raft, to, moment.now).is_some();
+        // Late answers do not advance `heard_at`.
+        let earliest = Time(moment.now.0.saturating_sub(self.options.raft.election_timeout_us));
+        let is_full =
+            has_answered && heard_at.is_some_and(|at| space.was_full(to, at.max(earliest)));
         if is_full && !space.is_low() {
             return Err(RequestError::Transfer(TransferRefusal::CannotLead(to)));
         }

@@ -5,6 +5,7 @@ pub(crate) mod commit_notices;
 
 use crate::port::Frame;
 use crate::replication::commit_notices::CommitNotices;
+use crate::storage::cache::entry_cost;
 use driftless_codec::Entry;
 use driftless_codec::frame::AppendHead;
 use driftless_raft::{GroupId, Index, NodeId, Term, Time};
@@ -12,6 +13,10 @@ use std::collections::BTreeMap;
 
 /// The minimum time before a follower is sent the same entries again.
 const RESEND_AFTER_US: u64 = 20_000;
+/// A frame of a backlog passes a link of this speed in half an election timeout.
+const NARROW_BYTES_PER_MS: u64 = 32;
+/// Each frame becomes a record of its receiver, so smaller frames would waste its disk.
+const FRAME_BYTES_MIN: u64 = 4 << 10;
 
 /// The algorithm's permission to send entries. It is kept while the entries are read from disk.
 #[derive(Debug)]
@@ -99,4 +104,22 @@ impl Replication {
     pub(crate) fn end_step(&mut self) {
         self.encoded = None;
     }
+}
+
+/// Divides `entries` among frames for a narrow link. An entry that is too large gets a frame of its own.
+pub(crate) fn split_backlog(
+    mut entries: &[Entry],
+    election_timeout_us: u64,
+) -> impl Iterator<Item = &[Entry]> {
+    let bytes_max = (election_timeout_us / 2_000 * NARROW_BYTES_PER_MS).max(FRAME_BYTES_MIN);
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fitting = entries.iter().take_while(|entry| {
+            bytes += entry_cost(entry) as u64;
+            bytes <= bytes_max
+        });
+        let (part, rest) = entries.split_at_checked(fitting.count().max(1))?;
+        entries = rest;
+        Some(part)
+    })
 }

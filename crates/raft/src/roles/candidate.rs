@@ -77,7 +77,7 @@ impl Candidate {
         let refusals = &self.refusals;
         if !server.log_terms.membership().is_quorum(|id| !refusals.contains(&id)) {
             // Rule EE.3: a candidate that can no longer win does not wait for the election timeout.
-            let again = server.config.draw_next_deadline(context.moment, 0);
+            let again = server.draw_deadline_after_split_vote(context.moment);
             self.election_deadline = self.election_deadline.min(again);
         }
     }

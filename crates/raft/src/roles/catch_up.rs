@@ -4,13 +4,12 @@
 
 use crate::context::Context;
 use crate::effect::Effect;
-use crate::log_terms::LogTerms;
 use crate::message::{DelegateReport, Message, SnapshotOutcome};
 use crate::note::Note;
 use crate::progress::{Delivery, Flow, Progress};
 use crate::roles::{Leader, RoleState};
 use crate::server_state::ServerState;
-use crate::types::{Config, Index, NodeId, Position, Round, Time};
+use crate::types::{Index, NodeId, Position, Round, Time};
 use alloc::vec::Vec;
 
 impl RoleState {
@@ -42,7 +41,7 @@ impl Leader {
         let due = self.followers.iter().filter(|(_, progress)| progress.awaits_snapshot());
         let due: Vec<NodeId> = due.map(|(id, _)| id).collect();
         for to in due {
-            let sender = self.choose_sender(to, log_terms, config, context.now());
+            let sender = self.choose_sender(to, server, context.now());
             let Some(progress) = self.followers.get_mut(to) else { continue };
             if progress.snapshot_sender != Some(sender) {
                 // The snapshots of two members may differ in their bytes, even at the same
@@ -118,7 +117,7 @@ impl Leader {
             let Flow::Snapshot(Delivery::UnderWay { moved_at, .. }) = progress.flow else {
                 return false;
             };
-            let gone = |sender| sender != me && !self.hears(sender, &server.config, now);
+            let gone = |sender| sender != me && !self.hears(sender, server, now);
             now.since(moved_at) >= server.config.snapshot_stall_us
                 || progress.snapshot_sender.is_some_and(gone)
         };
@@ -144,7 +143,7 @@ impl Leader {
         let (last, config) = (server.log_terms.last().index, &server.config);
         let answers = self.followers.iter().filter(|(_, progress)| {
             progress.round_heard > Round(0)
-                && now.since(progress.active_at) < config.election_timeout_us
+                && self.silent_us(progress, now) < config.election_timeout_us
         });
         let needs = |progress: &Progress| match (&progress.flow, progress.partial) {
             // After the snapshot, the follower needs the entries that follow it.
@@ -180,13 +179,8 @@ impl Leader {
     ///
     /// A member that delivered no data is not asked again: the leader itself sends snapshots
     /// until the follower has caught up. So no member can prevent a follower from catching up.
-    fn choose_sender(
-        &self,
-        to: NodeId,
-        log_terms: &LogTerms,
-        config: &Config,
-        now: Time,
-    ) -> NodeId {
+    fn choose_sender(&self, to: NodeId, server: &ServerState, now: Time) -> NodeId {
+        let ServerState { config, log_terms, .. } = server;
         let membership = log_terms.membership();
         let began = self.followers.get(to).and_then(|progress| progress.snapshot_sender);
         // A witness needs only the `InstallSnapshot` message, not the data.
@@ -202,7 +196,7 @@ impl Leader {
                 && !membership.is_witness(id)
                 && matches!(progress.flow, Flow::Replicate(_))
                 && progress.match_index >= log_terms.base().index
-                && self.hears(id, config, now)
+                && self.hears(id, server, now)
                 && is_free(id)
         };
         let able = self.followers.iter().filter(can).map(|(id, _)| id);

@@ -6,6 +6,7 @@
 //! pre-vote at once, and so does a leader that has lost its quorum. A member whose pre-vote failed
 //! retries soon, at growing intervals.
 
+use crate::server_state::ServerState;
 use crate::types::{Config, Moment, Time};
 
 /// After this many failed attempts in a row, a member waits for the whole election timeout.
@@ -52,5 +53,15 @@ impl Config {
         // of a leader that was not known to be down yet.
         let pause = (self.election_timeout_us / 20) << tries;
         self.draw_short_deadline(moment).after(pause).min(whole)
+    }
+}
+
+impl ServerState {
+    /// When a candidate that cannot win begins its next election. If the previous term had no leader either, a
+    /// message probably takes longer than the short random time, so the candidates draw from a whole timeout.
+    pub(crate) fn draw_deadline_after_split_vote(&self, moment: Moment) -> Time {
+        let is_first = self.hard_state.current_term == self.log_terms.last().term.next();
+        let spread_us = if is_first { 0 } else { self.config.election_timeout_us };
+        self.config.draw_next_deadline(moment, 0).after(moment.random % spread_us.saturating_add(1))
     }
 }

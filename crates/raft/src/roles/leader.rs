@@ -4,7 +4,7 @@
 use crate::context::Context;
 use crate::effect::{Effect, Refusal, Source};
 use crate::note::Note;
-use crate::progress::{Flow, OUT_OF_SYNC, Progress};
+use crate::progress::{OUT_OF_SYNC, Progress};
 use crate::roles::read_queue::ReadQueue;
 use crate::roles::{Followers, RoleState};
 use crate::runs::TermRange;
@@ -151,19 +151,6 @@ impl Leader {
             return Err(StepDown);
         }
         Ok(())
-    }
-
-    /// Whether a quorum has answered within an election timeout, apart from retransmissions.
-    pub(crate) fn hears_quorum(&self, server: &ServerState, now: Time) -> bool {
-        let timeout = server.config.election_timeout_us;
-        server.log_terms.membership().is_quorum(|id| {
-            self.followers.get(id).is_none_or(|progress| {
-                // The end of a connection ends this flow.
-                let is_streaming = matches!(progress.flow, Flow::Replicate(_));
-                now.since(progress.active_at)
-                    < timeout + if is_streaming { server.retransmission_us } else { 0 }
-            })
-        })
     }
 
     /// Opens a round for all followers, unless the cluster can quiesce.

@@ -10,7 +10,7 @@ use crate::note::Note;
 use crate::progress::{Flow, OUT_OF_SYNC, Progress};
 use crate::roles::{Leader, StepDown};
 use crate::server_state::ServerState;
-use crate::types::{Config, NodeId, Position, Promotion, Round, Time};
+use crate::types::{NodeId, Position, Promotion, Time};
 use alloc::boxed::Box;
 
 /// The refusal while a leader waits for the first answers after a quiescence. Members of all releases
@@ -76,7 +76,7 @@ impl Leader {
                 if !self.is_ready(server, id, now) {
                     return Err(ChangeRefusal::NotCaughtUp(id));
                 }
-                if !self.has_answered(id, &server.config, now) {
+                if !self.has_answered(id, server, now) {
                     return Err(AWAITS_ANSWERS);
                 }
             }
@@ -96,10 +96,10 @@ impl Leader {
         now: Time,
     ) -> Result<(), ChangeRefusal> {
         let config = &server.config;
-        if target.is_quorum(|id| id == config.id || self.has_answered(id, config, now)) {
+        if target.is_quorum(|id| id == config.id || self.has_answered(id, server, now)) {
             return Ok(());
         }
-        let may_answer = |id| !server.is_absent(id) && self.hears(id, config, now);
+        let may_answer = |id| !server.is_absent(id) && self.hears(id, server, now);
         if target.is_quorum(|id| id == config.id || may_answer(id)) {
             return Err(AWAITS_ANSWERS);
         }
@@ -174,22 +174,6 @@ impl Leader {
         }
     }
 
-    /// Whether `id` has answered within an election timeout, or still has time to do so after a
-    /// quiescence.
-    pub(crate) fn hears(&self, id: NodeId, config: &Config, now: Time) -> bool {
-        let has_time = self.woke_at.is_some_and(|at| now.since(at) < config.election_timeout_us);
-        let is_known = self.followers.get(id).is_some_and(|it| it.round_heard > Round(0));
-        has_time && is_known || self.has_answered(id, config, now)
-    }
-
-    /// Whether `id` has answered within an election timeout.
-    pub(super) fn has_answered(&self, id: NodeId, config: &Config, now: Time) -> bool {
-        self.followers.get(id).is_some_and(|progress| {
-            progress.round_heard > Round(0)
-                && now.since(progress.heard_at) < config.election_timeout_us
-        })
-    }
-
     /// Whether the operator or the driver may promote a learner. A learner that was a voter before it
     /// lost its disk must first have stored all committed entries again. If it became a voter
     /// earlier (and its disk is full, for example), the loss of one more disk could leave a
@@ -206,7 +190,7 @@ impl Leader {
     /// its window can hold, so entries need not wait for it when it is a voter.
     fn has_caught_up(&self, server: &ServerState, id: NodeId, now: Time) -> bool {
         let progress = self.followers.get(id);
-        self.hears(id, &server.config, now)
+        self.hears(id, server, now)
             && progress.is_some_and(|progress| {
                 matches!(progress.flow, Flow::Replicate(_))
                     && progress.next_index > server.hard_state.commit_index
@@ -218,7 +202,7 @@ impl Leader {
     /// completely first.
     fn has_stored(&self, server: &ServerState, id: NodeId, now: Time) -> bool {
         let progress = self.followers.get(id);
-        self.hears(id, &server.config, now)
+        self.hears(id, server, now)
             && progress.is_some_and(|progress| {
                 matches!(progress.flow, Flow::Replicate(_))
                     && progress.match_index >= server.hard_state.commit_index

@@ -4,6 +4,7 @@
 
 mod candidate;
 mod catch_up;
+mod contact;
 mod early_election;
 mod follower;
 mod followers;

@@ -100,9 +100,6 @@ impl RoleState {
                 // Followers had nothing to answer until now. From now on, they have an election
                 // timeout to do so.
                 leader.woke_at = Some(moment.now);
-                for (_, progress) in leader.followers.iter_mut() {
-                    progress.active_at = moment.now;
-                }
             }
             Self::Follower(follower) if follower.is_quiesced => {
                 follower.is_quiesced = false;

@@ -24,7 +24,7 @@ const GAP_ENTRIES_MAX: u64 = 1000;
 impl Leader {
     /// Starts a transfer of leadership to `to`, which must succeed before `deadline`. The
     /// leader accepts no commands meanwhile, so it aborts the transfer after an election
-    /// timeout at the latest.
+    /// timeout at the latest. A leader behind slow links needs two, to learn that its last entry is stored.
     pub(crate) fn transfer_leadership(
         &mut self,
         server: &ServerState,
@@ -37,7 +37,9 @@ impl Leader {
             return;
         }
         context.note(|| Note::TransferStarted { to });
-        let deadline = deadline.min(context.now().after(server.config.election_timeout_us));
+        let timeouts = if self.is_timely(to, server, context.now()) { 1 } else { 2 };
+        let deadline =
+            deadline.min(context.now().after(timeouts * server.config.election_timeout_us));
         self.transfer = Some(Transfer::new(to, deadline, false));
     }
 
@@ -54,7 +56,7 @@ impl Leader {
         if to == server.config.id || !server.log_terms.membership().may_lead(to) {
             return Some(TransferRefusal::CannotLead(to));
         }
-        if !self.has_answered(to, &server.config, now) {
+        if !self.has_answered(to, server, now) {
             return Some(TransferRefusal::Unreachable(to));
         }
         let catches_up_soon = self.followers.get(to).is_some_and(|progress| {
@@ -147,7 +149,7 @@ impl Leader {
         let can = |id: NodeId| membership.voters.contains(&id) && membership.may_lead(id);
         self.followers
             .iter()
-            .filter(|(id, _)| can(*id) && self.has_answered(*id, &server.config, now))
+            .filter(|(id, _)| can(*id) && self.has_answered(*id, server, now))
             .max_by_key(|(id, progress)| (progress.match_index(), Reverse(*id)))
             .map(|(id, _)| id)
     }

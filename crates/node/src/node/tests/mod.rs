@@ -14,5 +14,6 @@ mod member;
 mod members;
 mod peers;
 mod slow_apply;
+mod slow_links;
 mod snapshots;
 mod ticks;
