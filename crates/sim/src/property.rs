@@ -89,7 +89,7 @@ impl Breach {
     pub(crate) fn in_group(self, group: GroupId) -> Self {
         let Self(property, detail) = self;
         match group {
-            DIRECTORY => Self(property, format!("the directory: {detail}")),
+            DIRECTORY => Self(property, format!("the metadata group: {detail}")),
             GroupId(id) => Self(property, format!("group {id}: {detail}")),
         }
     }

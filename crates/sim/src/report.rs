@@ -262,6 +262,12 @@ impl RunReport {
         JOINING_SITUATIONS.into_iter().zip(self.joining_counts)
     }
 
+    /// How often lost packets have stalled a connection for longer than an election timeout.
+    pub(crate) fn long_stalls(&self) -> u64 {
+        let [.., count] = self.distant_counts;
+        count
+    }
+
     pub(crate) fn of_hosts(&self) -> impl Iterator<Item = (&'static str, u64)> {
         HOST_SITUATIONS.into_iter().zip(self.host_counts)
     }

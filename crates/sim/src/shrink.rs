@@ -2,7 +2,8 @@
 
 use crate::plan::Plan;
 use crate::plan::scenario::Scenario;
-use crate::property::{Failure, Property};
+use crate::property::Failure;
+use crate::stall::failure_kind;
 use crate::workload::Workload;
 use crate::world::{Outcome, World};
 use driftless_node::machine::StateMachine;
@@ -19,7 +20,8 @@ pub struct Shrunk {
 }
 
 /// Removes faults, first many at once and then one by one, as long as the simulation violates
-/// the same property. `None` if it does not fail at all.
+/// the same property. A failure of progress also keeps its kind, such as a move that does not end.
+/// `None` if it does not fail at all.
 pub fn shrink<M, W>(plan: &Plan, workload: impl Fn(&Plan) -> W) -> Option<Shrunk>
 where
     M: StateMachine,
@@ -63,20 +65,20 @@ fn remove_faults(
     run: &dyn Fn(&[usize]) -> Outcome,
 ) -> Option<Shrunk> {
     let mut tried = 0;
-    let mut fails = |faults: &[usize], as_before: Option<Property>| {
+    let mut fails = |faults: &[usize], as_before: Option<&str>| {
         if tried >= worlds_max {
             return None;
         }
         tried += 1;
         let failure = run(faults).failure?;
-        as_before.is_none_or(|property| property == failure.property).then_some(failure)
+        as_before.is_none_or(|kind| kind == failure_kind(&failure)).then_some(failure)
     };
     let mut kept: Vec<usize> = (0..times_us.len()).collect();
     let mut failure = fails(&kept, None)?;
-    let property = Some(failure.property);
+    let kind = failure_kind(&failure);
     // Faults after the failure cannot have caused it.
     kept.retain(|number| times_us[*number] <= failure.at_us);
-    match fails(&kept, property) {
+    match fails(&kept, Some(&kind)) {
         Some(same) => failure = same,
         None => kept = (0..times_us.len()).collect(),
     }
@@ -87,7 +89,7 @@ fn remove_faults(
         while from < kept.len() {
             let until = (from + size).min(kept.len());
             let without = [&kept[..from], &kept[until..]].concat();
-            if let Some(still) = fails(&without, property) {
+            if let Some(still) = fails(&without, Some(&kind)) {
                 (kept, failure, smaller) = (without, still, true);
             } else {
                 from = until;
@@ -98,4 +100,22 @@ fn remove_faults(
         }
     }
     Some(Shrunk { faults: kept, failure, tried })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::stall::Stall;
+    use crate::{Property, RunReport};
+
+    #[test]
+    fn a_failure_of_progress_keeps_its_kind() {
+        let run = |faults: &[usize]| {
+            let stall = if faults.contains(&2) { Stall::Move } else { Stall::Service };
+            let detail = stall.because(faults.len());
+            let failure = Some(Failure { property: Property::Liveness, at_us: 0, detail });
+            Outcome { report: RunReport::default(), trace: 0, failure }
+        };
+        assert_eq!(remove_faults(&[0; 5], u64::MAX, &run).unwrap().faults, [2]);
+    }
 }

@@ -8,6 +8,7 @@
 use crate::campaign::Campaign;
 use crate::clients::emitted::EventLog;
 use crate::clients::remote_app::RemoteApp;
+use crate::describe::describe_call;
 use crate::linearizable::Model;
 use crate::plan::Fault;
 
@@ -78,13 +79,37 @@ pub fn simulate<A: App>(
 
 /// The first run of [`simulate`] that has failed.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
-#[error("seed {seed}: {failure}")]
+#[error("seed {seed}: {failure}\n{}", suspect(failure))]
 #[non_exhaustive]
 pub struct SimulationError {
     /// The seed of the run.
     pub seed: u64,
     /// The violated property, and the time of the violation.
     pub failure: Failure,
+}
+
+// These two failures of Driftless are found by the checks of the state machine.
+const APPLIED_TWICE: &str = "the request of a client was applied twice";
+const APPLIED_THOUGH_REFUSED: &str =
+    "a command was applied whose client was told that it has no effect";
+/// This mistake of the application ends a run with a panic.
+const NOT_ACCEPTED: &str = "no member accepts a generated command";
+
+/// Tells the user where to look for the cause.
+fn suspect(failure: &Failure) -> &'static str {
+    const APPLICATION: &str = "This points to your application, its commands or its invariant.";
+    const DRIFTLESS: &str =
+        "This points to Driftless, not to your application. Please report it with the seed.";
+    let says = |text| failure.detail.contains(text);
+    match failure.property {
+        Property::Machine if says(APPLIED_TWICE) || says(APPLIED_THOUGH_REFUSED) => DRIFTLESS,
+        Property::Machine | Property::SameState => APPLICATION,
+        Property::NoPanic if says(NOT_ACCEPTED) => APPLICATION,
+        Property::NoPanic => {
+            "The panic has printed its file, which shows whether your application or Driftless has failed."
+        }
+        _ => DRIFTLESS,
+    }
 }
 
 /// Tests show it with `unwrap`.
@@ -181,7 +206,7 @@ impl Ledger {
             if let Some(Origin { session, sequence, .. }) = step.origin
                 && let Some(first) = self.applied.insert((session, sequence), step.number)
             {
-                return Err(format!("the request of a client was applied in step {first} already"));
+                return Err(format!("{APPLIED_TWICE}, first in step {first}"));
             }
             return invariant(step.app)
                 .then_some(())
@@ -249,11 +274,7 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     fn examine(&self, _: &Reader<A>) -> Result<(), String> {
         let ledger = lock(&self.ledger);
         let unknown = ledger.applied.iter().find(|(it, _)| !ledger.acknowledged.contains(it));
-        unknown.map_or(Ok(()), |(_, step)| {
-            Err(format!(
-                "step {step} has applied a command whose client was told that it has no effect"
-            ))
-        })
+        unknown.map_or(Ok(()), |(_, step)| Err(format!("in step {step}, {APPLIED_THOUGH_REFUSED}")))
     }
 }
 
@@ -265,7 +286,7 @@ impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
             if is_refused { Ok(()) } else { admit::<A>(&encoded, None).map(drop) }
         });
         if let Err(error) = accepted {
-            panic!("no member accepts a generated command: {error}");
+            panic!("{NOT_ACCEPTED}: {error}");
         }
         encoded.into()
     }
@@ -307,9 +328,10 @@ impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
             Some(&step) if Ok(ledger.steps[step as usize - 1].1) == fingerprint(&reply) => {
                 Ok(Some(step))
             }
-            _ => {
-                Err(format!("a client has got a reply that `apply` has not given to it: {done:?}"))
-            }
+            _ => Err(format!(
+                "a client has got a reply that `apply` has not given to it: {}",
+                describe_call(done)
+            )),
         }
     }
 }
@@ -331,5 +353,20 @@ impl Model for Unrelated {
 
     fn step(&self, (): &(), _: &u64, _: Option<&()>) -> Option<()> {
         Some(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failure_of_driftless_does_not_point_to_the_application() {
+        for (property, detail) in [(Property::Liveness, ""), (Property::Machine, APPLIED_TWICE)] {
+            let failure = Failure { property, at_us: 0, detail: detail.into() };
+            assert!(
+                SimulationError { seed: 0, failure }.to_string().contains("points to Driftless")
+            );
+        }
     }
 }

@@ -19,9 +19,10 @@ use crate::outage::Outage;
 use crate::plan::distance::Distance;
 use crate::plan::scenario::Scenario;
 use crate::plan::{Plan, Sabotage};
-use crate::property::{Breach, Failure, Property, ensure};
+use crate::property::{Breach, Failure, Property};
 use crate::random::Random;
 use crate::report::RunReport;
+use crate::stall::Stall;
 use crate::system::System;
 use crate::workload::Workload;
 use crate::workloads::Workloads;
@@ -168,13 +169,11 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         while self.system.cluster.phase != Phase::Ended {
             let Some(event) = self.system.cluster.next_event() else {
                 let text = "the event queue is empty before the end of the run";
-                return Err(Breach(Property::Liveness, text.into()));
+                return Err(Breach(Property::Liveness, Stall::Run.because(text)));
             };
-            ensure!(
-                self.system.cluster.report.events <= EVENTS_MAX,
-                Liveness,
-                "the run does not end"
-            );
+            Stall::Run.unless(self.system.cluster.report.events <= EVENTS_MAX, || {
+                format!("it has more than {EVENTS_MAX} events")
+            })?;
             self.process_event(event)?;
             self.system.cluster.observe_changes();
             self.faults.after_event(&self.system.cluster);

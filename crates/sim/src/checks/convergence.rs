@@ -2,11 +2,11 @@
 
 use crate::checks::final_state::{has_majority, states};
 use crate::cluster::member::SimMember;
+use crate::describe::describe_node;
 use crate::system::System;
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::Role;
-use std::fmt::Write as _;
 
 /// Whether all members of the main group are running, agree on one leader, log and membership, have applied
 /// all entries and are idle. Members that add themselves must have become voters. Processes
@@ -73,45 +73,24 @@ pub(super) fn has_settled_comparisons<M: StateMachine>(
 pub(super) fn describe_members<M: StateMachine>(
     system: &System<'_, M, impl Workload<M>>,
 ) -> String {
-    let mut text = String::new();
-    for id in system.cluster.joining_members() {
-        write!(text, "member {id} has not completed its join; ")
-            .expect("a string accepts all text");
+    let System { cluster, clients, operator } = system;
+    let mut lines = Vec::new();
+    if cluster.has_hosts() {
+        lines.push(" The metadata group has these members.".to_owned());
     }
-    for (id, member) in &system.cluster.members {
-        let written = match &member.running {
-            None if member.is_removed => write!(text, "member {id} was removed for good; "),
-            Some(_) if !system.cluster.committed.contains(*id) => {
-                write!(text, "member {id} is not in the membership; ")
-            }
-            None => write!(text, "member {id} is down; "),
-            Some(running) => {
-                let status = running.node().status();
-                write!(
-                    text,
-                    "member {id} is {:?} in term {} (leader {:?}), log to {}, committed {}, \
-                     durable {}, applied {}{}; ",
-                    status.role,
-                    status.term,
-                    status.leader.map(|leader| leader.0),
-                    status.last,
-                    status.commit_index,
-                    status.durable_index,
-                    status.applied_index,
-                    if status.low_space { ", low on space" } else { "" },
-                )
-            }
-        };
-        written.expect("a string accepts all text");
+    for id in cluster.current_members() {
+        lines.push(match &cluster.members[&id].running {
+            None => format!("\n  Member {id} is down."),
+            Some(running) => describe_node(running.node()),
+        });
     }
-    write!(
-        text,
-        "{:?}; {} requests open, ",
-        system.cluster.committed,
-        system.clients.pending_count()
-    )
-    .expect("a string accepts all text");
-    write!(text, "membership changes {}", system.operator.describe_requests())
-        .expect("a string accepts all text");
-    text
+    for id in cluster.joining_members() {
+        lines.push(format!("\n  Member {id} has not completed its join."));
+    }
+    lines.push(format!(
+        "\n  Clients wait for {} answers, and the operator for {}.",
+        clients.pending_count(),
+        operator.pending_count()
+    ));
+    lines.concat()
 }

@@ -2,6 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
+use crate::describe::list;
 use crate::linearizable::{Verdict, check};
 use crate::property::{Breach, Property, ensure};
 use crate::system::System;
@@ -48,8 +49,8 @@ pub(crate) fn check_final_state<M: StateMachine>(
         ensure!(
             member.is_damaged() || is_left || report.problems.len() == excused,
             LogVerifies,
-            "the data directory of member {id}: {:?}",
-            report.problems
+            "the data directory of member {id}: {}",
+            report.problems.join("; ")
         );
     }
     let System { cluster, clients, .. } = system;
@@ -123,7 +124,8 @@ fn check_states(
     if is_equal || cluster.comparison_interval_us.is_some() && !has_majority(cluster, states) {
         return Ok(());
     }
-    Err(Breach(Property::SameState, format!("members end in different states: {states:x?}")))
+    let states = list(states.iter().map(|(id, state)| format!("member {id} has {state:x}")));
+    Err(Breach(Property::SameState, format!("members end in different states: {states}")))
 }
 
 pub(super) fn has_majority(

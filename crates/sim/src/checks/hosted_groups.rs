@@ -2,10 +2,12 @@
 
 use crate::checks::{Condition, NEW_GROUPS, require};
 use crate::cluster::Cluster;
+use crate::describe::{describe_node, list};
 use crate::engine::clock::WorldTime;
 use crate::operator::Operator;
 use crate::plan::Plan;
 use crate::property::{Breach, ensure};
+use crate::stall::Stall;
 use crate::system::System;
 use crate::workload::Workload;
 use driftless_host::internal::{GroupRecord, host_of};
@@ -24,29 +26,28 @@ pub(super) fn hosted_groups_converged(
 ) -> Condition {
     let records = cluster.group_records();
     if let Some(lost) = operator.groups.live.iter().find(|group| !records.contains_key(group)) {
-        return Err(format!("group {} is not in the directory", lost.0));
+        return Err(Stall::Placement.because(format!("the metadata group lacks group {}.", lost.0)));
     }
     for (process, host) in cluster.hosts() {
         let id = process.member;
-        require(host.core.is_serving() && cluster.committed.is_voter(id), || {
-            format!("host {id} does not serve or vote")
-        })?;
+        require(
+            host.core.is_serving() && cluster.committed.is_voter(id),
+            Stall::Placement,
+            || format!("host {id} does not serve or vote."),
+        )?;
         let placed =
             records.iter().filter(|(_, record)| record.on(id).is_some()).map(|(group, _)| group);
-        require(placed.clone().eq(host.members.keys()), || {
+        require(placed.clone().eq(host.members.keys()), Stall::Placement, || {
+            let running = list(host.members.keys().map(|group| group.0));
             format!(
-                "host {id} runs {:?} instead of {:?}",
-                host.members.keys(),
-                placed.collect::<Vec<_>>()
+                "host {id} runs the groups {running} instead of {}.",
+                list(placed.map(|group| group.0))
             )
         })?;
     }
     for (&group, record) in &records {
-        group_converged(cluster, group, record, operator.groups.target_of(group)).map_err(
-            |why| {
-                format!("group {} {why} ({record:?}; {})", group.0, describe_group(cluster, group))
-            },
-        )?;
+        group_converged(cluster, group, record, operator.groups.target_of(group))
+            .map_err(|why| why + &describe_group(cluster, group))?;
     }
     Ok(())
 }
@@ -57,10 +58,16 @@ fn group_converged(
     record: &GroupRecord,
     target: Option<&BTreeSet<NodeId>>,
 ) -> Condition {
-    require(record.moving.is_none(), || "still moves".into())?;
-    let leader = cluster.leader_of(group).ok_or("has no leader")?.raft();
+    let GroupId(number) = group;
+    require(record.moving.is_none(), Stall::Move, || format!("group {number} still moves."))?;
+    let leader = cluster.leader_of(group);
+    let leader = leader
+        .ok_or_else(|| Stall::Agreement.because(format!("group {number} has no leader.")))?
+        .raft();
     let membership = leader.membership();
-    require(membership.returning.is_empty(), || "has not promoted a member again".into())?;
+    require(membership.returning.is_empty(), Stall::Readmission, || {
+        format!("group {number} has not promoted a member again.")
+    })?;
     for id in membership.iter() {
         // An application may have added a second member on one host, which never starts.
         let placed = record.on(host_of(id)).map(|placement| placement.member);
@@ -70,13 +77,13 @@ fn group_converged(
         let node =
             cluster.replicas(group).map(|(_, node)| node).find(|node| node.raft().id() == id);
         let is_current = node.is_some_and(|node| node.applied_position() == leader.last());
-        require(is_current, || format!("waits for member {id}"))?;
+        require(is_current, Stall::Agreement, || format!("group {number} waits for member {id}."))?;
     }
     // A move without an answer may have had no effect.
     let hosts: BTreeSet<NodeId> = membership.voters.iter().copied().map(host_of).collect();
     let is_unmoved = record.initial_members.iter().eq(&hosts);
-    require(is_unmoved || target.is_none_or(|target| *target == hosts), || {
-        format!("is not on {target:?}")
+    require(is_unmoved || target.is_none_or(|target| *target == hosts), Stall::Move, || {
+        format!("group {number} is not on the hosts {}.", list(target.into_iter().flatten()))
     })
 }
 
@@ -86,19 +93,24 @@ pub(super) fn check_new_groups<M: StateMachine>(
     created_at: WorldTime,
 ) -> Result<Condition, Breach> {
     let cluster = &system.cluster;
-    let mut started = require(system.operator.is_idle(), || "the creations have no answer".into());
+    let mut started = require(system.operator.is_idle(), Stall::NewGroup, || {
+        "its creation has no answer.".into()
+    });
     for (group, record) in cluster.group_records().into_iter().rev().take(NEW_GROUPS) {
         let size = record.placed.len();
         let ready = cluster
             .replicas(group)
             .filter(|(_, node)| node.reached().len() + 1 >= size && node.raft().leader().is_some());
-        started = started
-            .and(require(ready.count() == size, || format!("group {} has not started", group.0)));
+        started = started.and(require(ready.count() == size, Stall::NewGroup, || {
+            format!("group {} is not ready.{}", group.0, describe_group(cluster, group))
+        }));
     }
     // With a low limit, a new group can wait behind others.
     let may_wait = cluster.host_settings.is_some_and(|settings| settings.waking_max <= 8);
     let is_late = cluster.now - created_at > START_TIMEOUTS * longest_timeout_us(&cluster.plan);
-    ensure!(started.is_ok() || may_wait || !is_late, Liveness, "after a creation: {started:?}");
+    if let Err(why) = &started {
+        ensure!(may_wait || !is_late, Liveness, "{why}");
+    }
     Ok(started)
 }
 
@@ -109,13 +121,5 @@ pub(super) fn longest_timeout_us(plan: &Plan) -> u64 {
 
 /// The state of each member of a group, for a failure report.
 pub(crate) fn describe_group(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> String {
-    let members = cluster.replicas(group).map(|(_, node)| {
-        let raft = node.raft();
-        let space = if node.status().low_space { ", low on space" } else { "" };
-        format!(
-            "{} is {:?} in term {} (leader {:?}), log to {}, committed {}, applied {}{space}, reaches {:?}, {}",
-            raft.id(), raft.role(), raft.term(), raft.leader(), raft.last(), raft.commit_index(), node.applied_position().index, node.reached().keys(), raft.membership()
-        )
-    });
-    members.collect::<Vec<_>>().join("; ")
+    cluster.replicas(group).map(|(_, node)| describe_node(node)).collect()
 }

@@ -7,6 +7,7 @@ use crate::engine::clock::WorldTime;
 use crate::engine::event::Phase;
 use crate::property::{Breach, ensure};
 use crate::report::HostSituation;
+use crate::stall::Stall;
 use crate::system::System;
 use crate::workload::Workload;
 use driftless_host::internal::{Slot, host_of};
@@ -47,7 +48,7 @@ impl IdleStage {
         let cluster = &mut system.cluster;
         if let Err(why) = &condition {
             let is_late = matches!(*self, Self::FailingOver(since) if cluster.now - since > failover_us(cluster));
-            ensure!(!is_late, Liveness, "after host {ISOLATED} was cut off, {why}");
+            ensure!(!is_late, Liveness, "{why}");
             return Ok(condition);
         }
         cluster.log(|| format!("the stage {self:?} has ended"));
@@ -74,12 +75,12 @@ impl IdleStage {
         match self {
             Self::Quiescing => {
                 quiesced(&system.cluster, 0)?;
-                require(system.clients.stream_count() == 0, || {
-                    "idle clients keep their streams".into()
+                require(system.clients.stream_count() == 0, Stall::Resources, || {
+                    "idle clients keep their streams.".into()
                 })?;
                 converged(system)?;
                 let health = system.cluster.survey().health(ISOLATED);
-                require(health.is_whole(), || health.to_string())?;
+                require(health.is_whole(), Stall::Verdict, || health.to_string())?;
                 resources_freed(&system.cluster)
             }
             Self::FailingOver(_) => failed_over(&system.cluster),
@@ -97,10 +98,12 @@ impl IdleStage {
 fn quiesced(cluster: &Cluster<'_, impl StateMachine>, since: WorldTime) -> Condition {
     let from = cluster.now.saturating_sub(QUIET_TIMEOUTS * cluster.plan.election_timeout_us);
     match cluster.hosted.working_since(from) {
-        Some(group) => {
-            Err(format!("group {} still works ({})", group.0, describe_group(cluster, group)))
-        }
-        None => require(from >= since, || "the host has only just returned".into()),
+        Some(group) => Err(Stall::Quiescence.because(format!(
+            "group {} still works.{}",
+            group.0,
+            describe_group(cluster, group)
+        ))),
+        None => require(from >= since, Stall::Run, || "the host has only just returned.".into()),
     }
 }
 
@@ -111,16 +114,25 @@ fn resources_freed(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
     for (process, host) in cluster.hosts() {
         let id = process.member;
         let memory = host.core.memory();
-        require(memory == Memory::default(), || format!("host {id} uses {memory:?}"))?;
+        require(memory == Memory::default(), Stall::Resources, || {
+            format!(
+                "host {id} keeps {} bytes of entries in memory.",
+                memory.pending + memory.cached
+            )
+        })?;
         let members = host.members.len() as u64 + 1;
         let bytes_max = 5 * cluster.plan.segment_bytes + (32 << 10) + members * (12 << 10);
         let bytes = host.log.used_bytes();
-        require(bytes <= bytes_max, || format!("the log of host {id} has {bytes} bytes"))?;
+        require(bytes <= bytes_max, Stall::Resources, || {
+            format!("the log of host {id} has {bytes} bytes.")
+        })?;
         for name in cluster.members[&id].disk.memory.names() {
             let is_orphan = slot_of_snapshot(&name).is_some_and(|slot| {
                 host.core.group_in(slot).is_none() && !set_aside.contains(&slot)
             });
-            require(!is_orphan, || format!("host {id} keeps {name} of an erased member"))?;
+            require(!is_orphan, Stall::Resources, || {
+                format!("host {id} keeps {name} of an erased member.")
+            })?;
         }
     }
     Ok(())
@@ -146,7 +158,13 @@ fn failed_over(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
         let is_connected = |id| connected.iter().any(|raft| raft.id() == id);
         let has_quorum = connected.iter().any(|raft| raft.membership().is_quorum(is_connected));
         let has_leader = connected.iter().any(|raft| raft.role() == Role::Leader);
-        require(has_leader || !has_quorum, || format!("group {} has no leader", group.0))?;
+        require(has_leader || !has_quorum, Stall::Failover, || {
+            format!(
+                "host {ISOLATED} is cut off from group {}.{}",
+                group.0,
+                describe_group(cluster, group)
+            )
+        })?;
     }
     Ok(())
 }
@@ -164,7 +182,9 @@ fn leaders_spread(cluster: &mut Cluster<'_, impl StateMachine>) -> Condition {
         }
     }
     if groups >= SPREAD_GROUPS_MIN {
-        require(9 * led >= groups, || format!("host {ISOLATED} leads {led} of {groups} groups"))?;
+        require(9 * led >= groups, Stall::Balance, || {
+            format!("host {ISOLATED} leads {led} of {groups} groups.")
+        })?;
         cluster.count_on_hosts(HostSituation::LeadersSpread);
     }
     Ok(())

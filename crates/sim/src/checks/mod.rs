@@ -17,6 +17,7 @@ use crate::observer::EventKind;
 use crate::operator::group_recovery::GroupRecovery;
 use crate::property::{Breach, ensure};
 use crate::report::Situation;
+use crate::stall::Stall;
 use crate::system::System;
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
@@ -32,7 +33,7 @@ const FINAL_GROUPS_MAX: usize = 16;
 /// The number of groups that are created after all faults.
 const NEW_GROUPS: usize = 2;
 
-/// Whether a condition holds. If not, the text says what the run waits for.
+/// Whether a condition holds. If not, the text names a [`Stall`], and says what the run waits for.
 pub(crate) type Condition = Result<(), String>;
 
 /// Leads a run through its last phases.
@@ -69,9 +70,9 @@ impl FinalChecks {
         ensure!(
             recovering_us < system.cluster.plan.settle_us,
             Liveness,
-            "{} s after the last fault, {}: {}",
+            "{}\n  The last fault ended {} s ago.{}",
+            condition.err().unwrap_or_else(|| Stall::Run.because("its last checks take too long.")),
             recovering_us / 1_000_000,
-            condition.err().unwrap_or_else(|| "the last checks have not ended".into()),
             describe_members(system)
         );
         system.cluster.after(CONVERGENCE_CHECK_US, SimEvent::CheckConvergence);
@@ -85,11 +86,16 @@ impl FinalChecks {
     ) -> Condition {
         self.recovery
             .take_if(|recovery| recovery.advance(&mut system.cluster, &mut system.operator));
-        require(self.recovery.is_none(), || "a group is not recovered".into())?;
+        require(self.recovery.is_none(), Stall::Recovery, || {
+            "its survivor does not continue.".into()
+        })?;
         converged(system)?;
         let System { cluster, clients, operator } = system;
         match cluster.phase {
             Phase::Converging if cluster.has_hosts() && !self.has_lost_majority => {
+                require(operator.backups.finish(cluster), Stall::Backup, || {
+                    "it does not end.".into()
+                })?;
                 self.has_lost_majority = true;
                 self.recovery = GroupRecovery::begin(cluster, operator);
             }
@@ -137,12 +143,14 @@ impl FinalChecks {
 /// Whether all groups have recovered, and no request is open.
 fn converged<M: StateMachine>(system: &mut System<'_, M, impl Workload<M>>) -> Condition {
     let agree = has_converged(system) && has_settled_comparisons(system);
-    require(agree, || "the members do not agree, or requests are open".into())?;
+    require(agree, Stall::Agreement, || {
+        "their logs or leaders differ, or requests are open.".into()
+    })?;
     hosted_groups_converged(&system.cluster, &system.operator)
 }
 
-fn require(holds: bool, why: impl FnOnce() -> String) -> Condition {
-    if holds { Ok(()) } else { Err(why()) }
+pub(crate) fn require(holds: bool, otherwise: Stall, why: impl FnOnce() -> String) -> Condition {
+    if holds { Ok(()) } else { Err(otherwise.because(why())) }
 }
 
 /// Stops the clients, and begins to check whether the members agree.

@@ -1,4 +1,4 @@
-//! Decides what a cluster owes its clients while faults last. `docs/contributors/faults.md` gives the reason for
+//! Decides what a cluster owes its clients while faults last. `docs/contributors/simulation.md` gives the reason for
 //! each situation in which it owes nothing.
 
 use crate::checks::hosted_groups::longest_timeout_us;
@@ -7,6 +7,7 @@ use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::engine::network::Replica;
 use crate::plan::zone;
+use crate::stall::Stall;
 use driftless_host::internal::host_of;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::internal::may_vote;
@@ -53,15 +54,18 @@ pub(crate) fn owing_replicas(
             working.push((replica, node.raft()));
         }
     }
-    let may_lead = |raft: &Raft| raft.membership().may_lead(raft.id());
-    let newest =
-        working.iter().map(|(_, raft)| *raft).max_by_key(|raft| (raft.last(), may_lead(raft)));
-    let Some(electable) = newest.filter(|raft| may_lead(raft)) else { return Vec::new() };
-    let membership = electable.membership();
-    let is_working = |id| working.iter().any(|(_, raft)| raft.id() == id);
-    if !membership.is_quorum(is_working) {
+    let is_electable = |candidate: &&Raft| {
+        let would_vote =
+            |id| working.iter().any(|(_, raft)| raft.id() == id && raft.last() <= candidate.last());
+        candidate.membership().is_quorum(would_vote)
+    };
+    // A voter whose log is behind cannot be relied on, because a newer log may have another membership.
+    let candidates =
+        working.iter().map(|(_, raft)| *raft).filter(|raft| raft.membership().may_lead(raft.id()));
+    let Some(electable) = candidates.max_by_key(|raft| raft.last()).filter(is_electable) else {
         return Vec::new();
-    }
+    };
+    let membership = electable.membership();
 
     // Members forward requests only to the leader itself.
     let leader = cluster.leader_of(group).map(|node| host_of(node.raft().id()));
@@ -118,8 +122,8 @@ pub(crate) fn hosts_run_their_members(cluster: &Cluster<'_, impl StateMachine>) 
                 Ok(record) => record.removed.iter().any(|member| host_of(*member) == id),
                 Err(_) => cluster.doomed_groups.contains(&group),
             });
-            require(is_gone || host.core.node(group).is_some(), || {
-                format!("host {id} has not started its member of group {}", group.0)
+            require(is_gone || host.core.node(group).is_some(), Stall::Placement, || {
+                format!("host {id} has not started its member of group {}.", group.0)
             })?;
         }
     }

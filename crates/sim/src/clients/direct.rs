@@ -12,6 +12,7 @@ use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;
+use crate::stall::Stall;
 use crate::workload::{Ask, HistoryOf, Request, Workload};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Index, NodeId, Role};
@@ -320,15 +321,17 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
                 ClientOutcome::Refused
             }
         };
-        ensure!(
+        Stall::Client.unless(
             pending.sender != Sender::Final
                 || matches!(outcome, ClientOutcome::Output(_))
                 || is_corrupt,
-            Liveness,
-            "all faults are over and member {} does not execute {:?}: {answer_text}",
-            process.member,
-            pending.input
-        );
+            || {
+                format!(
+                    "member {} does not execute {:?}: {answer_text}",
+                    process.member, pending.input
+                )
+            },
+        )?;
         if matches!(outcome, ClientOutcome::Output(_))
             && cluster.members[&process.member].disk_is_full
         {
@@ -402,13 +405,12 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         token: RequestToken,
     ) -> Result<(), Breach> {
         let Some(pending) = self.pending.remove(&token) else { return Ok(()) };
-        ensure!(
-            pending.sender != Sender::Final,
-            Liveness,
-            "all faults are over and member {} does not answer {:?}",
-            pending.receiver.process.member,
-            pending.input
-        );
+        Stall::Client.unless(pending.sender != Sender::Final, || {
+            format!(
+                "member {} does not answer {:?}",
+                pending.receiver.process.member, pending.input
+            )
+        })?;
         let responsive_since =
             cluster.responsive_since(pending.receiver).filter(|_| pending.answer.is_none());
         ensure!(

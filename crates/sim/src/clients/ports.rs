@@ -9,11 +9,12 @@ use crate::clients::remote_app::RemoteApp;
 use crate::clients::streams::Streams;
 use crate::cluster::Cluster;
 use crate::cluster::running::Running;
+use crate::stall::Stall;
 use driftless_host::internal::{Directory, host_of};
 
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToProcess};
 use crate::engine::network::{End, Process, Replica};
-use crate::property::{Breach, ensure};
+use crate::property::Breach;
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
@@ -361,11 +362,9 @@ impl<M: StateMachine> Ports<'_, M> {
         self.open.insert(process, sim);
         self.app
             .with_events(&mut |it| is_bounded = it.topics.is_empty() && !self.has_large_replies);
-        ensure!(
-            held <= HELD_BYTES_MAX || !is_bounded,
-            Liveness,
-            "a port holds {held} bytes, and its budget is {SMALL_BUDGET_BYTES}"
-        );
+        Stall::Resources.unless(held <= HELD_BYTES_MAX || !is_bounded, || {
+            format!("a port holds {held} bytes, and its budget is {SMALL_BUDGET_BYTES}")
+        })?;
         Ok(())
     }
 

@@ -8,13 +8,15 @@ use crate::clients::ports::{GREEDY, Ports};
 use crate::clients::remote_app::RemoteApp;
 use crate::clients::streams::Streams;
 use crate::cluster::Cluster;
+use crate::describe::describe_call;
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent};
 use crate::engine::network::{End, Process};
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
+use crate::stall::Stall;
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{GroupId, Time};
+use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_typed::internal::{Caller, Delivery, Done, Limits, Wish, reply_in, unavailable};
 use driftless_typed::{CallError, RequestId};
 use std::collections::BTreeMap;
@@ -23,8 +25,6 @@ use std::time::Duration;
 /// About so many times, a client begins calls in a run.
 const TURNS: u64 = 30;
 const TIMEOUTS_US: [u64; 5] = [3_000, 100_000, 1_000_000, 5_000_000, 10_000_000];
-/// The timeout of the last call of each client, which must succeed.
-const LAST_TIMEOUT_US: u64 = 120_000_000;
 const SUBSCRIPTIONS_MAX: usize = 3;
 /// How late an event may be after all faults. It is less than the time after which a port ends a waiter.
 const EVENT_LATE_US: u64 = 20_000_000;
@@ -44,6 +44,8 @@ pub(super) struct RemoteClients<'a, M: StateMachine> {
 
 struct RemoteClient {
     caller: Caller,
+    /// The members at its start.
+    given: Vec<NodeId>,
     /// The calls that have not ended, each with what was acknowledged before it.
     calls: BTreeMap<u64, (Wish, u64)>,
     submitted: u64,
@@ -75,7 +77,8 @@ impl RemoteClient {
         };
         let (calls, submitted, connection, wake_at, last_call) = Default::default();
         let (waits, missing) = Default::default();
-        Self { caller, calls, submitted, connection, wake_at, last_call, waits, missing }
+        let given = cluster.committed.iter().collect();
+        Self { caller, given, calls, submitted, connection, wake_at, last_call, waits, missing }
     }
 
     fn wait(&mut self, now: Time, (topic, after, mark): (Bytes, u64, u64)) {
@@ -120,8 +123,9 @@ impl<'a, M: StateMachine> RemoteClients<'a, M> {
         for client in 0..CLIENTS {
             cluster.after(0, SimEvent::remote(group, RemoteEvent::Turn(client)));
         }
-        // The replies of a few commands then end a batch early.
-        cluster.apply_bytes_max = random.chance(1, 2).then_some(500);
+        // The replies of a few commands then end a batch early. If each batch took seconds, a member would catch up
+        // for hours.
+        cluster.apply_bytes_max = (random.chance(1, 2) && !cluster.has_slow_outage).then_some(500);
         let are_sessions_too_short =
             limits.session_timeout.as_secs() == 1 && cluster.distance.latency_spread_us > 0;
         let ports = Ports::new(group, app, random, limits);
@@ -178,6 +182,12 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         if cluster.doomed_groups.contains(&group) || cluster.phase >= Phase::IdleGroups {
             self.unsubscribe(cluster, streams, index);
         }
+        // If the last change has replaced the only data member, no member is left that could name the new addresses.
+        let has_data =
+            |id: &NodeId| cluster.committed.contains(*id) && !cluster.witnesses.contains(id);
+        if self.clients[index].is_done() && !self.clients[index].given.iter().any(has_data) {
+            self.restart(cluster, streams, index);
+        }
         for done in self.clients[index].caller.advance(now) {
             cluster.log(|| format!("remote client {index} of group {}: {done:?}", group.0));
             self.check(now, index, &done)?;
@@ -195,6 +205,16 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             );
         }
         Ok(())
+    }
+
+    /// Replaces a client that has no calls. The new client gets the current addresses, and resumes the subscriptions.
+    fn restart(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+        self.hang_up(cluster, streams, index);
+        let new = RemoteClient::new(cluster, streams, self.ports.group, index);
+        let client = &mut self.clients[index];
+        let old = std::mem::replace(client, new);
+        client.last_call = old.last_call;
+        old.waits.into_values().for_each(|position| client.wait(Time(cluster.now), position));
     }
 
     /// Ends the subscriptions of a client, because its group is deleted or must become idle.
@@ -226,11 +246,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         let is_idle = self.clients[index].calls.is_empty();
         // The members that the client knows may all have been replaced.
         if is_idle && (is_last || self.ports.random.chance(1, 6)) {
-            self.hang_up(cluster, streams, index);
-            let new = RemoteClient::new(cluster, streams, self.ports.group, index);
-            let client = &mut self.clients[index];
-            let old = std::mem::replace(client, new);
-            old.waits.into_values().for_each(|position| client.wait(now, position));
+            self.restart(cluster, streams, index);
         }
         let Self {
             ports: Ports { app, random, has_greedy_clients, .. },
@@ -241,14 +257,11 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         } = self;
         let client = &mut clients[index];
         if is_last && is_idle {
+            // These calls must succeed. They wait behind the backlog of the faults, so they get the time of a recovery.
+            let timeout_us = cluster.plan.settle_us;
             client.last_call = Some(client.submitted);
-            client.submit(now, Wish::Query(Bytes::new()), LAST_TIMEOUT_US, *acknowledged);
-            return client.submit(
-                now,
-                Wish::Call(app.command(random)),
-                LAST_TIMEOUT_US,
-                *acknowledged,
-            );
+            client.submit(now, Wish::Query(Bytes::new()), timeout_us, *acknowledged);
+            return client.submit(now, Wish::Call(app.command(random)), timeout_us, *acknowledged);
         }
         let calls = if random.chance(1, 150) { 80 } else { random.between(1, 3) };
         for _ in (0..calls).filter(|_| !is_last) {
@@ -348,11 +361,9 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         let known = client.missing.filter(|(known, _)| Some(*known) == step);
         self.clients[index].missing = known.or(step.map(|step| (step, now)));
         if let Some((step, since)) = known {
-            ensure!(
-                now.since(since) < EVENT_LATE_US,
-                Liveness,
-                "all faults are over, and the events of step {step} do not reach a subscriber"
-            );
+            Stall::Client.unless(now.since(since) < EVENT_LATE_US, || {
+                format!("the events of step {step} do not reach a subscriber")
+            })?;
         }
         Ok(())
     }
@@ -375,20 +386,24 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             return Ok(());
         }
         let Some((wish, acknowledged)) = client.calls.remove(&done.key) else {
-            return Err(Breach(Property::AnsweredOnce, format!("a call ends again: {done:?}")));
+            return Err(Breach(
+                Property::AnsweredOnce,
+                format!("a call ends again: {}", describe_call(done)),
+            ));
         };
         // The application may refuse a command, but no query.
         let is_served = match (&wish, &done.result) {
-            (Wish::Call(_), _) if self.are_sessions_too_short => true,
+            (Wish::Call(_), Err(CallError::Unavailable { .. })) if self.are_sessions_too_short => {
+                true
+            }
             (_, Err(CallError::Unavailable { .. } | CallError::Busy))
             | (Wish::Query(_), Err(_)) => false,
             (_, Ok(_) | Err(_)) => true,
         };
-        ensure!(
-            is_served || client.last_call.is_none_or(|first| done.key < first),
-            Liveness,
-            "all faults are over, and a client is not served: {done:?}"
-        );
+        Stall::Client
+            .unless(is_served || client.last_call.is_none_or(|first| done.key < first), || {
+                describe_call(done)
+            })?;
         match (wish, &done.result) {
             (Wish::Call(_) | Wish::CallOnce(..), _) => {
                 let step = self
@@ -420,7 +435,8 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             (_, result) => ensure!(
                 !result.as_ref().is_err_and(CallError::may_be_done),
                 Linearizable,
-                "a request without a command claims an effect: {done:?}"
+                "a request without a command claims an effect: {}",
+                describe_call(done)
             ),
         }
         Ok(())

@@ -4,12 +4,14 @@ use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::network::Replica;
 use crate::plan::outage::MemberFault;
-use crate::property::{Check, ensure};
+use crate::property::Check;
+use crate::stall::Stall;
 use driftless_host::internal::host_of;
 use driftless_node::Node;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 #[derive(Debug, Default)]
 pub(crate) struct LastingFaults {
@@ -45,6 +47,40 @@ impl LastingFaults {
     }
 }
 
+/// Each fault is a sentence on a line of its own.
+impl fmt::Display for LastingFaults {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (id, fault) in &self.failed {
+            write!(f, "\n  Fault: member {id} ")?;
+            match fault {
+                MemberFault::Killed | MemberFault::PowerCut => write!(f, "is down.")?,
+                MemberFault::Hangs => write!(f, "hangs.")?,
+                MemberFault::FullDisk => write!(f, "has a full disk.")?,
+                MemberFault::CutLinks { to_all: true, .. } => {
+                    write!(f, "is cut off from all others.")?
+                }
+                MemberFault::CutLinks { .. } => write!(f, "is cut off from another member.")?,
+                MemberFault::SlowLinks { delay_us } => {
+                    write!(f, "has links that take {} ms.", delay_us / 1_000)?;
+                }
+            }
+        }
+        for (work, delays) in [("sync", &self.disk_us), ("batch", &self.machine_us)] {
+            for (id, delay_us) in delays {
+                write!(
+                    f,
+                    "\n  Fault: a {work} of member {id} takes up to {} ms.",
+                    delay_us / 1_000
+                )?;
+            }
+        }
+        if let Some(percent) = self.loss_percent {
+            write!(f, "\n  Fault: {percent}% of the packets are lost.")?;
+        }
+        Ok(())
+    }
+}
+
 impl<M: StateMachine> Cluster<'_, M> {
     /// Whether `id` is dead, or knows that its disk is full. A compaction can end the latter at any time.
     pub(crate) fn cannot_lead(&self, id: NodeId) -> bool {
@@ -63,16 +99,16 @@ impl<M: StateMachine> Cluster<'_, M> {
         let is_known =
             self.now - since > 3 * raft.config().election_timeout_us + self.lasting.delays_us();
         let leader = replica.process.member;
-        // A full disk is better than one that does not respond.
+        // A full disk is better than one that does not respond. And if no quorum has space, a leader resigns so that
+        // its successor drops the entries that do not fit.
+        let has_space = |id| !self.members[&host_of(id)].disk_is_full;
+        let accepts_full_disk =
+            self.lasting.disk_us.contains_key(&leader) || !raft.membership().is_quorum(has_space);
         let is_worse_off = self.lasting.failed.contains_key(&leader)
-            || self.lasting.disk_us.contains_key(&leader) && !self.lasting.is_dead(target);
-        ensure!(
-            !is_known || is_worse_off || !self.cannot_lead(target),
-            Liveness,
-            "{} hands over to member {target}, which cannot lead: {:?}",
-            self.name(replica),
-            self.lasting
-        );
+            || accepts_full_disk && !self.lasting.is_dead(target);
+        Stall::HandOver.unless(!is_known || is_worse_off || !self.cannot_lead(target), || {
+            format!("{} has chosen member {target}.{}", self.name(replica), self.lasting)
+        })?;
         Ok(())
     }
 }

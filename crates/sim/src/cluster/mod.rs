@@ -60,6 +60,8 @@ pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) host_settings: Option<HostSettings>,
     /// Replaces the default of the members' option.
     pub(crate) apply_bytes_max: Option<u64>,
+    /// Whether the outage makes disks or state machines slow.
+    pub(crate) has_slow_outage: bool,
     /// Whether logs keep space free for snapshots, as by default. Otherwise they notice a full disk only when
     /// their own space is used up.
     keeps_space: bool,
@@ -158,6 +160,9 @@ impl<'a, M: StateMachine> Cluster<'a, M> {
             last_token: 0,
             plan,
             apply_bytes_max: None,
+            has_slow_outage: outage.iter().any(|step| {
+                matches!(step.kind, StepKind::SlowDisk { .. } | StepKind::SlowMachine { .. })
+            }),
         }
     }
 

@@ -115,7 +115,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         if !self.has_hosts() {
             format!("member {id}")
         } else if replica.group == self.main_group() {
-            format!("the directory on host {id}")
+            format!("the metadata group on host {id}")
         } else {
             format!("group {} on host {id}", replica.group.0)
         }

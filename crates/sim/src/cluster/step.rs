@@ -276,7 +276,7 @@ fn check_new_disk_vote<M: StateMachine>(
     ensure!(
         may_vote || !votes,
         NoAmnesia,
-        "member {id} votes, but no membership in its log names its disk {incarnation:x}: {:?}",
+        "member {id} votes, but no membership in its log names its disk {incarnation:x}: {}",
         log_terms.membership()
     );
     Ok(())

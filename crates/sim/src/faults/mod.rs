@@ -45,7 +45,7 @@ impl<'a, M: StateMachine> Faults<'a, M> {
 
     /// Records the progress that the cluster has made in the last event.
     pub(crate) fn after_event(&mut self, cluster: &Cluster<'_, M>) {
-        self.single_loss.record_progress_after_loss(cluster);
+        self.single_loss.record_progress(cluster);
     }
 
     pub(crate) fn on_event(
@@ -82,7 +82,7 @@ impl<'a, M: StateMachine> Faults<'a, M> {
         }
         cluster.log(|| format!("FAULT: {fault}"));
         cluster.observe_fault(fault);
-        self.single_loss = SingleLoss::default();
+        self.single_loss.cancel();
         match fault {
             Fault::Crash { target, for_us } => {
                 let id = cluster.resolve_target(target);

@@ -99,10 +99,18 @@ impl<M: StateMachine> SimMember<M> {
         };
         let base = single.node.raft().log_terms().base().index.next();
         let last = self.durable.hard_state().commit_index.min(self.durable.proven_last());
-        let own = (base.0..=last.0).filter(|index| *index as usize % every == turn);
         let read = |index| single.log.read(GROUP, Index(index), Index(index), 0).ok();
-        let entries = own.filter_map(read).flatten();
-        entries.filter(|entry| entry.kind == EntryKind::Command).collect()
+        let all: Vec<Entry> =
+            (base.0..=single.node.raft().last().index.0).filter_map(read).flatten().collect();
+        let is_in_turn = |index: Index| index <= last && index.0 as usize % every == turn;
+        // Entries are found on the disk by their payloads. Damage to a repeated command would also hit an entry that
+        // is in the turn of another member, and could destroy its last copy.
+        let is_unique =
+            |entry: &&Entry| all.iter().filter(|other| other.payload == entry.payload).count() == 1;
+        let commands = all
+            .iter()
+            .filter(|entry| entry.kind == EntryKind::Command && is_in_turn(entry.position.index));
+        commands.filter(is_unique).cloned().collect()
     }
 
     /// Corrupts a byte of the entry's payload, wherever it is stored.

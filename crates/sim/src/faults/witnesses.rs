@@ -7,6 +7,7 @@
 
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
+use crate::engine::network::Process;
 use crate::faults::processes::crash;
 use crate::plan::witnesses::UP_TO_DATE_AFTER_US;
 use crate::property::{Check, ensure};
@@ -15,11 +16,14 @@ use crate::system::System;
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Membership, NodeId};
+use std::collections::BTreeMap;
 
 /// Watches whether the cluster continues after the loss of a single member.
 #[derive(Default)]
 pub(super) struct SingleLoss {
     lost_member: Option<LostMember>,
+    /// When each process first had all committed entries.
+    caught_up_at: BTreeMap<Process, WorldTime>,
 }
 
 /// A lost member; the others must continue without it.
@@ -28,7 +32,8 @@ struct LostMember {
     member: NodeId,
     /// Whether it was the leader.
     was_leader: bool,
-    at: WorldTime,
+    /// Since when an entry waits for its commit. Clients may only read for a while.
+    blocked_since: Option<WorldTime>,
     /// When it restarts.
     until: WorldTime,
     /// The commit index when it was lost.
@@ -51,7 +56,10 @@ impl SingleLoss {
             return Ok(());
         }
         let membership = system.cluster.committed.clone();
-        if !membership.is_voter(id) || !is_healthy_witness_group(&system.cluster, &membership) {
+        if !membership.is_voter(id)
+            || !is_healthy_witness_group(&system.cluster, &membership)
+            || !self.have_all_caught_up(&system.cluster)
+        {
             system
                 .cluster
                 .log(|| "no member is lost: there is no witness, or a member is behind".into());
@@ -62,7 +70,7 @@ impl SingleLoss {
         self.lost_member = Some(LostMember {
             member: id,
             was_leader: system.cluster.leader() == Some(id),
-            at: system.cluster.now,
+            blocked_since: None,
             until: system.cluster.now + for_us,
             committed: system.cluster.invariants.commit_index(),
             progress_at: None,
@@ -71,14 +79,39 @@ impl SingleLoss {
         Ok(())
     }
 
-    /// Records when the others commit the first entry after a loss.
-    pub(super) fn record_progress_after_loss(&mut self, cluster: &Cluster<'_, impl StateMachine>) {
-        if let Some(lost) = &self.lost_member
-            && lost.progress_at.is_none()
-            && cluster.invariants.commit_index() > lost.committed
-        {
-            let progress_at = Some(cluster.now);
-            self.lost_member = Some(LostMember { progress_at, ..*lost });
+    /// Whether the data members have caught up after their start, early enough for the leader to know it. Over a
+    /// narrow link, that takes as long as the backlog needs.
+    fn have_all_caught_up(&self, cluster: &Cluster<'_, impl StateMachine>) -> bool {
+        cluster.data_replicas(cluster.main_group()).iter().all(|replica| {
+            let at = self.caught_up_at.get(&replica.process);
+            at.is_some_and(|at| at + cluster.plan.election_timeout_us <= cluster.now)
+        })
+    }
+
+    /// Another fault has begun, so the others need not continue.
+    pub(super) fn cancel(&mut self) {
+        self.lost_member = None;
+    }
+
+    /// Records when a member has caught up, and when the others commit the first entry after a loss.
+    pub(super) fn record_progress(&mut self, cluster: &Cluster<'_, impl StateMachine>) {
+        if cluster.witnesses.is_empty() {
+            return;
+        }
+        for member in cluster.members.values() {
+            if let Some(process) = member.process()
+                && cluster.invariants.holds_all_committed(member.durable.log_terms())
+            {
+                self.caught_up_at.entry(process).or_insert(cluster.now);
+            }
+        }
+        let Some(lost) = &mut self.lost_member else { return };
+        let leader = cluster.leader_of(cluster.main_group());
+        if leader.is_some_and(|node| node.raft().last().index > lost.committed) {
+            lost.blocked_since.get_or_insert(cluster.now);
+        }
+        if cluster.invariants.commit_index() > lost.committed {
+            lost.progress_at.get_or_insert(cluster.now);
         }
     }
 
@@ -135,7 +168,7 @@ fn check_all_data_members(
 }
 
 fn check_progress_without(cluster: &Cluster<'_, impl StateMachine>, lost: LostMember) -> Check {
-    let LostMember { member, was_leader, at, progress_at, .. } = lost;
+    let LostMember { member, was_leader, blocked_since, progress_at, .. } = lost;
     let logs = cluster.members.values().map(|other| {
         let kind = if cluster.witnesses.contains(&other.id) { "witness" } else { "data member" };
         format!("{kind} {} holds entries up to {}", other.id, other.durable.log_terms().last())
@@ -150,7 +183,7 @@ fn check_progress_without(cluster: &Cluster<'_, impl StateMachine>, lost: LostMe
         return Ok(());
     };
     // The leader waits for a data member for half of this time, then commits without it.
-    let waited_us = progress_at - at;
+    let waited_us = blocked_since.map_or(0, |since| progress_at.saturating_sub(since));
     ensure!(
         was_leader || waited_us <= cluster.plan.election_timeout_us,
         SurvivesOneLoss,

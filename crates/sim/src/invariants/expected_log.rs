@@ -196,11 +196,11 @@ impl ExpectedLog {
             None => Err(Breach(
                 Property::DurableSurvives,
                 format!(
-                    "member {member} recovered {:?} and {:?}; acknowledged were {:?} and {:?}, \
-                     then {} records were asked for",
-                    recovered.hard_state,
+                    "member {member} restarts in term {} with the log {}, but its disk had acknowledged term {} \
+                     and the log {}; none of its {} later records explains that",
+                    recovered.hard_state.current_term,
                     recovered.trail,
-                    before.hard_state,
+                    before.hard_state.current_term,
                     before.log_terms,
                     pending.len()
                 ),

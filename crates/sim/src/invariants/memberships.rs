@@ -23,7 +23,7 @@ impl Memberships {
                     ensure!(
                         *membership == entry.membership,
                         LogMatching,
-                        "member {member} holds {:?} at {}^{term}, another member {membership:?}",
+                        "member {member} holds {} at {}^{term}, another member {membership}",
                         entry.membership,
                         entry.index
                     );
@@ -78,8 +78,8 @@ impl Memberships {
         ensure!(
             log_terms.membership() == wanted || newest.is_none() && base > Index(0),
             MembershipInForce,
-            "member {member}, whose log goes from {} to {}, uses the membership {:?} instead of \
-             {wanted:?}",
+            "member {member}, whose log goes from {} to {}, uses the membership {} instead of \
+             {wanted}",
             log_terms.base(),
             log_terms.last(),
             log_terms.membership()

@@ -9,6 +9,7 @@ pub(crate) mod expected_log;
 pub(crate) mod hosted;
 mod memberships;
 
+use crate::describe::list;
 use crate::invariants::expected_log::ExpectedLog;
 use crate::invariants::memberships::Memberships;
 use crate::plan::zone;
@@ -203,10 +204,10 @@ impl InvariantChecker {
         ensure!(
             !same_term || old.voted_for.is_none() || old.voted_for == new.voted_for,
             HardStateMonotonic,
-            "member {member} changes its vote in term {} from {:?} to {:?}",
+            "member {member} changes its vote in term {} from {} to {}",
             new.current_term,
-            old.voted_for,
-            new.voted_for
+            list(old.voted_for),
+            list(new.voted_for)
         );
         ensure!(
             new.commit_index >= old.commit_index,
@@ -325,8 +326,7 @@ impl InvariantChecker {
             ensure!(
                 held == Some(committed.term),
                 LeaderCompleteness,
-                "leader {member} of term {term} lacks the committed entry {index}^{}, it has \
-                 {held:?} there",
+                "leader {member} of term {term} lacks the committed entry {index}^{}",
                 committed.term
             );
         }
@@ -379,7 +379,8 @@ impl InvariantChecker {
         ensure!(
             later.is_none(),
             OneLease,
-            "member {member} holds a lease in term {term}; a later leader, and its term: {later:?}"
+            "member {member} holds a lease in term {term}, but term {} has a leader",
+            list(later.map(|(term, _)| term))
         );
         Ok(())
     }
@@ -437,9 +438,8 @@ impl InvariantChecker {
             ensure!(
                 membership.is_quorum(stores) || now.is_quorum(stores),
                 CommittedIsDurable,
-                "member {member} commits {position}, which is durable only on {:?} of \
-                 {membership:?}",
-                membership.iter().filter(|id| stores(*id)).collect::<Vec<_>>()
+                "member {member} commits {position}, which is durable only on {} of {membership}",
+                list(membership.iter().filter(|id| stores(*id)))
             );
             // In two zones, or in one if all voters that store data are in it.
             let zones = |membership: &Membership, counts: &dyn Fn(NodeId) -> bool| {
@@ -482,7 +482,7 @@ impl InvariantChecker {
         ensure!(
             committed.is_some_and(|committed| committed.term == through.term),
             StateMachineSafety,
-            "member {member} applies {through}, but the committed entry is {committed:?}"
+            "member {member} applies {through}, which is not the committed entry"
         );
         Ok(())
     }
@@ -547,7 +547,7 @@ impl InvariantChecker {
         ensure!(
             committed.is_some_and(|committed| committed.term == position.term),
             StateMachineSafety,
-            "member {member} acknowledges {position}, but the committed entry is {committed:?}"
+            "member {member} acknowledges {position}, which is not the committed entry"
         );
         Ok(())
     }

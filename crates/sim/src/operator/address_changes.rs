@@ -81,7 +81,12 @@ impl Operator {
             AddressChange::Announced => cluster.members[&id].process(),
             AddressChange::Done => cluster.any_member(pick, &[]),
         };
-        if let Some(receiver) = receiver {
+        // Each open request repeats its entry. Dozens of them would add entries faster than the smallest window sends them.
+        let is_open_at = |process| {
+            self.requests.values().any(|open| open.receiver.process == process
+ && matches!(open.action, OperatorAction::Change { reason, .. } if reason == ChangeReason::Address(address)))
+        };
+        if let Some(receiver) = receiver.filter(|process| !is_open_at(*process)) {
             let addresses = BTreeMap::from([(id, address.to_string())]);
             let change = MemberChange { contacts: addresses, ..MemberChange::default() };
             self.submit_change(

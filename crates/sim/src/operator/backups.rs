@@ -10,6 +10,7 @@ use crate::engine::network::Process;
 use crate::operator::restores::{Promised, check_restore};
 use crate::property::{Breach, Check, Property, ensure};
 use crate::report::HostSituation;
+use crate::stall::Stall;
 use crate::workload::Workload;
 use crate::workloads::Workloads;
 use driftless_host::internal::{
@@ -154,11 +155,9 @@ impl Backups {
             Ok(requests) => requests,
             Err(why) => {
                 // During faults, a group may have no majority for a long time.
-                ensure!(
-                    !self.must_succeed(),
-                    Liveness,
-                    "a backup fails although all hosts work: {why}"
-                );
+                Stall::Backup.unless(!self.must_succeed(), || {
+                    format!("it fails although all hosts work: {why}")
+                })?;
                 cluster.log(|| format!("the backup fails: {why}"));
                 return Ok(());
             }
@@ -177,12 +176,9 @@ impl Backups {
             let event = Box::new(HostEvent::Request(self.last_request, to, request));
             cluster.after(after_us, SimEvent::host(current.host, HostWork::Operator(event)));
         }
-        ensure!(
-            !current.requests.is_empty(),
-            Liveness,
-            "a backup waits for nothing: {:?}",
-            current.backup
-        );
+        Stall::Backup.unless(!current.requests.is_empty(), || {
+            "it is not complete, but waits for no answer".into()
+        })?;
         self.current = Some(current);
         Ok(())
     }

@@ -7,6 +7,7 @@ mod events;
 pub(crate) mod group_recovery;
 mod groups;
 pub(crate) mod joining;
+mod probes;
 mod quorum_loss;
 mod readmission;
 mod requests;
@@ -18,6 +19,7 @@ use crate::engine::clock::WorldTime;
 use crate::engine::network::{PeerAddress, Replica};
 use crate::operator::backups::Backups;
 use crate::operator::groups::KnownGroups;
+use crate::operator::probes::Probe;
 use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
 use crate::report::Situation;
@@ -38,6 +40,8 @@ pub(crate) struct Operator {
     possibly_removed: usize,
     /// Members whose new addresses are not committed yet, and how they move.
     address_changes: BTreeMap<NodeId, AddressChange>,
+    /// When the last probe was sent that each member has served.
+    served_probes: BTreeMap<(Replica, Probe), WorldTime>,
     quorum_loss: QuorumLoss,
     pub(crate) groups: KnownGroups,
     pub(crate) backups: Backups,
@@ -69,6 +73,8 @@ enum OperatorAction {
     /// A membership change or a transfer in a hosted group. The host may undo it at once, so any answer is
     /// right.
     InHostedGroup,
+    /// A request of the check of progress.
+    Probe(Probe),
 }
 
 /// The reason for a change.
@@ -109,6 +115,7 @@ impl Operator {
             next_member,
             possibly_removed: 0,
             address_changes: BTreeMap::new(),
+            served_probes: BTreeMap::new(),
             quorum_loss: QuorumLoss::default(),
             groups: KnownGroups::default(),
             backups: Backups::default(),
@@ -120,14 +127,19 @@ impl Operator {
         self.requests.contains_key(&token)
     }
 
-    /// The pending requests, for a failure report.
-    pub(crate) fn describe_requests(&self) -> String {
-        format!("{:?}", self.requests)
+    /// The number of requests without an answer.
+    pub(crate) fn pending_count(&self) -> usize {
+        self.requests.len()
     }
 
     /// Whether a member has a new address that is not committed yet.
     pub(crate) fn changes_addresses(&self) -> bool {
         !self.address_changes.is_empty()
+    }
+
+    /// The members whose new addresses are not committed yet.
+    pub(crate) fn members_with_new_addresses(&self) -> impl Iterator<Item = NodeId> {
+        self.address_changes.keys().copied()
     }
 
     /// Whether all requests are answered and all addresses are committed.
@@ -162,7 +174,7 @@ impl Operator {
     ) -> Result<(), Breach> {
         let membership = cluster.invariants.membership(&cluster.initial);
         let check = if membership.contains(id) {
-            let text = format!("member {id} stops as removed, but is in {membership:?}");
+            let text = format!("member {id} stops as removed, but is in {membership}");
             Err(Breach(Property::ChangeIsDone, text))
         } else {
             Ok(())

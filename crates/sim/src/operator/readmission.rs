@@ -26,7 +26,9 @@ impl Operator {
             return;
         } else if !is_back {
             Change::Readmit { id, incarnation }
-        } else if lost.was_voter && !membership.voters.contains(&id) {
+        } else if membership.returning.contains(&id)
+            || lost.was_voter && !membership.voters.contains(&id)
+        {
             Change::Promote(id)
         } else {
             return;

@@ -11,6 +11,7 @@ use crate::plan::{RequestedChange, Target};
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;
+use crate::stall::Stall;
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, ChangeRefusal, Membership, NodeId, Time};
@@ -272,6 +273,9 @@ impl Operator {
         let request_timeout_us = match action {
             // A new member may need a long log, sent one entry at a time.
             _ if must_succeed => cluster.plan.patience_us * 30,
+            OperatorAction::Probe(_) => {
+                cluster.plan.patience_us * 2 + cluster.lasting.delays_us() * 20
+            }
             OperatorAction::Transfer { .. } => cluster.plan.patience_us / 2,
             _ => cluster.plan.patience_us * 2,
         };
@@ -327,8 +331,9 @@ impl Operator {
                                 .iter()
                                 .all(|change| is_done(*change, &members) || was_done(change)),
                     ChangeIsDone,
-                    "member {} reports {changes:?} as done, but its members are {members:?}",
-                    process.member
+                    "member {} reports {changes:?} as done, but uses the membership {}",
+                    process.member,
+                    node.raft().membership()
                 );
                 let removes =
                     |change: &&Change| matches!(change, Change::Remove(_) | Change::Demote(_));
@@ -366,8 +371,11 @@ impl Operator {
             (OperatorAction::Directory(command), Answer::Applied { reply, .. }) => {
                 self.groups.on_reply(cluster, command, reply)?;
             }
-            (OperatorAction::Directory(_), Answer::Refused(_))
+            (OperatorAction::Directory(_) | OperatorAction::Probe(_), Answer::Refused(_))
             | (OperatorAction::InHostedGroup, _) => {}
+            (&OperatorAction::Probe(probe), _) => {
+                self.served_probes.insert((replica, probe), request.sent_at);
+            }
             (action, answer) => {
                 ensure!(false, AnsweredOnce, "{action:?} is answered with {answer:?}");
             }
@@ -400,12 +408,12 @@ impl Operator {
             _ if is_unknown => Situation::ChangeUnknown,
             _ => Situation::ChangeNotDone,
         });
-        ensure!(
-            !request.must_succeed,
-            Liveness,
-            "all faults are over and member {} does not execute {changes:?}: {error}",
-            request.receiver.process.member
-        );
+        Stall::Change.unless(!request.must_succeed, || {
+            format!(
+                "member {} does not execute {changes:?}: {error}",
+                request.receiver.process.member
+            )
+        })?;
         Ok(())
     }
 

@@ -1,21 +1,26 @@
 //! The outage of a run: faults that do not end, under which the cluster must serve.
 //!
 //! It follows the random faults, often before the members have recovered from those. After each step, *probes*
-//! write and read at the members that [owe an answer](crate::checks::service). After the last step, further rounds of
-//! probes show that the leaders stay. Only then do the faults end, so that the final checks cover the outage too.
+//! write and read at the members that [owe an answer](crate::checks::service). After the last step, all groups
+//! get probes, and [operations] must end. Further rounds of probes show that the leaders stay.
+//! Only then do the faults end, so that the final checks cover the outage too.
 
+mod operations;
 mod steps;
 
-use crate::checks::Condition;
 use crate::checks::hosted_groups::describe_group;
 use crate::checks::service::{
     bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us,
 };
+use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
+use crate::describe::list;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{FaultEvent, Phase, SimEvent};
+use crate::outage::operations::{LastRequests, operations_ended};
 use crate::plan::outage::{OutageStep, StepKind};
 use crate::property::{Breach, Check, ensure};
+use crate::stall::Stall;
 use crate::system::System;
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
@@ -40,9 +45,15 @@ pub(crate) struct Outage {
 
     /// The groups that had a living quorum before the operator's current change.
     must_keep_quorum: Vec<GroupId>,
+    /// `None` when all operations have ended.
+    last_requests: Option<LastRequests>,
+    /// Since when the outage waits for operations.
+    operating_since: Option<WorldTime>,
     last_rounds_left: u64,
     /// The terms in which each group had a leader in the last rounds.
     led_terms: BTreeMap<GroupId, BTreeSet<Term>>,
+    /// The number of long stalls of connections before the first of these terms.
+    long_stalls: u64,
 }
 
 impl Outage {
@@ -53,8 +64,11 @@ impl Outage {
             probed: BTreeSet::new(),
 
             must_keep_quorum: Vec::new(),
+            last_requests: Some(LastRequests::default()),
+            operating_since: None,
             last_rounds_left: LAST_ROUNDS,
             led_terms: BTreeMap::new(),
+            long_stalls: 0,
         }
     }
 
@@ -73,6 +87,19 @@ impl Outage {
             self.continue_probes(system, since)?
         } else if let Some(step) = self.steps.pop_front() {
             self.begin_step(system, step)
+        } else if let Some(requests) = &mut self.last_requests {
+            let System { cluster, operator, .. } = system;
+            let since = *self.operating_since.get_or_insert(cluster.now);
+            let group = self.probed.first().copied().unwrap_or(cluster.main_group());
+            match operations_ended(cluster, operator)
+                .and_then(|()| requests.advance(cluster, operator, group))
+            {
+                Ok(()) => {
+                    self.last_requests = None;
+                    0
+                }
+                Err(why) => keep_waiting(cluster, since, &why)?,
+            }
         } else if self.last_rounds_left > 0 {
             self.last_rounds_left -= 1;
             system.cluster.lasting.busy_groups.clone_from(&self.probed);
@@ -128,25 +155,17 @@ impl Outage {
         let served = self.probe(system, since);
         let cluster = &mut system.cluster;
         for group in self.must_keep_quorum.drain(..) {
-            ensure!(
-                has_living_quorum(cluster, group),
-                Liveness,
-                "a change has made group {} depend on a dead member ({:?}): {}",
-                group.0,
-                cluster.lasting,
-                describe_group(cluster, group)
-            );
+            Stall::DeadQuorum.unless(has_living_quorum(cluster, group), || {
+                format!(
+                    "group {} has no living quorum.{}{}",
+                    group.0,
+                    cluster.lasting,
+                    describe_group(cluster, group)
+                )
+            })?;
         }
         if let Err(why) = served {
-            let waited_us = cluster.now - since;
-            ensure!(
-                waited_us < bound_us(cluster),
-                Liveness,
-                "after {} s with {:?}, {why}",
-                waited_us / 1_000_000,
-                cluster.lasting
-            );
-            return Ok(round_us(cluster) / 4);
+            return keep_waiting(cluster, since, &why);
         }
         self.probing_since = None;
         Ok(match self.steps.front() {
@@ -163,30 +182,42 @@ impl Outage {
         since: WorldTime,
     ) -> Condition {
         let System { cluster, clients, operator } = system;
-        // Members cannot find a peer whose new address is not committed.
-        if operator.changes_addresses() {
-            return Ok(());
-        }
+
         let mut served = hosts_run_their_members(cluster);
         let timeout_us = bound_us(cluster) / 3;
-        for &group in &self.probed {
+        let mut groups = self.probed.clone();
+        if self.last_requests.is_some() {
+            groups.insert(cluster.main_group());
+            if self.steps.is_empty() {
+                groups.extend(&operator.groups.live);
+            }
+        }
+        for group in groups {
             for replica in owing_replicas(cluster, group, None) {
-                if !clients.probe(cluster, replica, since, timeout_us) && served.is_ok() {
-                    served = Err(format!(
-                        "{} does not serve: {}",
-                        cluster.name(replica),
-                        describe_group(cluster, group)
-                    ));
-                }
+                let has_served = if cluster.has_hosts() && group == cluster.main_group() {
+                    operator.probe_directory(cluster, replica, since)
+                } else {
+                    clients.probe(cluster, replica, since, timeout_us)
+                };
+                served = served.and_then(|()| {
+                    require(has_served, Stall::Service, || {
+                        format!(
+                            "{} does not answer.{}",
+                            cluster.name(replica),
+                            describe_group(cluster, group)
+                        )
+                    })
+                });
             }
         }
         served
     }
 
     fn check_leaders(&mut self, cluster: &Cluster<'_, impl StateMachine>) -> Check {
-        // Lost packets can silence a leader for longer than any timeout.
-        if cluster.lasting.loss_percent.is_some() {
-            return Ok(());
+        // Lost packets can silence a leader for longer than its timeout, and it must then be replaced.
+        if self.long_stalls != cluster.report.long_stalls() {
+            self.long_stalls = cluster.report.long_stalls();
+            self.led_terms.clear();
         }
         for group in self.probed.iter().copied().chain([cluster.main_group()]) {
             if owing_replicas(cluster, group, None).is_empty() {
@@ -194,16 +225,34 @@ impl Outage {
             }
             let terms = self.led_terms.entry(group).or_default();
             terms.extend(cluster.leader_of(group).map(|leader| leader.raft().term()));
-            ensure!(
-                terms.len() <= LEADERS_MAX,
-                Liveness,
-                "with {:?}, the leader of group {} is replaced again and again: {terms:?}",
-                cluster.lasting,
-                group.0
-            );
+            Stall::Leaders.unless(terms.len() <= LEADERS_MAX, || {
+                format!(
+                    "group {} had leaders in the terms {}.{}",
+                    group.0,
+                    list(terms.iter()),
+                    cluster.lasting
+                )
+            })?;
         }
         Ok(())
     }
+}
+
+/// Returns the time until the next check of a condition, or fails if it is overdue.
+fn keep_waiting(
+    cluster: &Cluster<'_, impl StateMachine>,
+    since: WorldTime,
+    why: &str,
+) -> Result<u64, Breach> {
+    let waited_us = cluster.now - since;
+    ensure!(
+        waited_us < bound_us(cluster),
+        Liveness,
+        "{why}{}\n  The check has waited for {} s.",
+        cluster.lasting,
+        waited_us / 1_000_000
+    );
+    Ok(round_us(cluster) / 4)
 }
 
 fn note_who_cannot_lead(cluster: &mut Cluster<'_, impl StateMachine>) {

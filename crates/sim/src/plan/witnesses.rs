@@ -4,7 +4,7 @@ use crate::plan::{Fault, Plan, PlannedFault, RequestedChange, Target};
 use crate::plan::{MILLI, SECOND};
 use crate::random::Random;
 
-/// After this time a running member has received all entries that it missed.
+/// After this time a running member has usually received all entries that it missed.
 pub(crate) const UP_TO_DATE_AFTER_US: u64 = 4 * SECOND;
 
 impl Plan {

@@ -144,6 +144,7 @@ fn mistakes_are_named_with_their_seed_and_entry() {
         let error = simulate(0..6, command, |queue: &Queue| queue.jobs.len() < 30).unwrap_err();
         let text = error.to_string();
         assert!(text.contains(expected) && text.contains(" at entry "), "{text}");
+        assert!(text.contains("points to your application"), "{text}");
     }
 }
 

@@ -16,6 +16,7 @@ use crate::plan::Plan;
 use crate::property::{Breach, Property};
 use crate::random::Random;
 use crate::report::HostSituation;
+use crate::stall::Stall;
 use bytes::Bytes;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
@@ -153,7 +154,7 @@ impl Streams {
                 client.handle_frames(cluster, socket, end).map_err(|InvalidFrame| {
                     Breach(
                         Property::Liveness,
-                        format!("the {end:?} of a client's connection gets an invalid frame"),
+                        Stall::Stream.because(format!("its {end:?} gets an invalid frame")),
                     )
                 })?;
             }

@@ -13,6 +13,7 @@ use crate::engine::network::{End, Process, Replica};
 use crate::property::{Check, ensure};
 use crate::random::Random;
 use crate::report::HostSituation;
+use crate::stall::Stall;
 use bytes::{Buf, Bytes, BytesMut};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
@@ -289,12 +290,15 @@ impl Socket {
             for end in End::BOTH {
                 let own = &stream.ends[end as usize];
                 let is_other_closed = stream.ends[end.other() as usize].stage == Stage::Closed;
-                ensure!(
+                Stall::Stream.unless(
                     own.stage != Stage::Open || own.expected.is_empty() && !is_other_closed,
-                    Liveness,
-                    "{id:?} stalls: its {end:?} lacks {} bytes, or the end of the stream",
-                    own.expected.len()
-                );
+                    || {
+                        format!(
+                            "{id:?} stalls: its {end:?} lacks {} bytes, or the end of the stream",
+                            own.expected.len()
+                        )
+                    },
+                )?;
             }
         }
         Ok(())

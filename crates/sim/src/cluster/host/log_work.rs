@@ -23,9 +23,15 @@ impl<M: StateMachine> Cluster<'_, M> {
     pub(crate) fn queue_log_task(&mut self, process: Process, task: LogTask) -> Check {
         let check = self.check_log_task(process, &task);
         self.enforce(check, ())?;
+        let now = self.now;
         let host = self.host(process);
-        host.log_tasks.push(task);
+        if host.is_log_busy && host.log_began_at < now {
+            host.later_log_tasks.push(task);
+        } else {
+            host.log_tasks.push(task);
+        }
         if !host.is_log_busy {
+            host.log_began_at = now;
             host.is_log_busy = true;
             let takes_us = self.disk_us(process.member);
             self.after(takes_us, SimEvent::host(process, HostWork::LogWork));
@@ -67,7 +73,12 @@ impl<M: StateMachine> Cluster<'_, M> {
         let now = self.now;
         let host = self.host(process);
         let bytes_before = host.log.used_bytes();
-        let LogRun { report, next } = host.log.run(&mut host.log_tasks);
+        let LogRun { report, mut next } = host.log.run(&mut host.log_tasks);
+        host.log_tasks.append(&mut host.later_log_tasks);
+        host.log_began_at = now;
+        if next == NextRun::Idle && !host.log_tasks.is_empty() {
+            next = NextRun::Now;
+        }
         host.is_log_busy = next != NextRun::Idle;
         host.log_idle_at = now + IDLE_AFTER_US;
         if host.log.used_bytes() < bytes_before {

@@ -23,9 +23,13 @@ pub(crate) struct SimHost<M: StateMachine> {
     pub(crate) is_serving: bool,
     /// The members of hosted groups that have started, and have not stopped.
     pub(crate) members: BTreeMap<GroupId, HostedMember<M>>,
-    /// The tasks for the next batch of the log.
+    /// The tasks of the log's current batch.
     pub(super) log_tasks: Vec<LogTask>,
-    /// Whether that batch is scheduled.
+    /// When that batch began.
+    log_began_at: WorldTime,
+    /// The tasks that have arrived since then. A sync cannot cover them.
+    later_log_tasks: Vec<LogTask>,
+    /// Whether a batch is in progress.
     pub(super) is_log_busy: bool,
     /// The log does no idle work before this time.
     log_idle_at: WorldTime,

@@ -60,6 +60,8 @@ impl<M: StateMachine> Cluster<'_, M> {
             is_serving: false,
             members: BTreeMap::new(),
             log_tasks: Vec::new(),
+            log_began_at: 0,
+            later_log_tasks: Vec::new(),
             is_log_busy: false,
             log_idle_at: 0,
             next_machine,

@@ -1,0 +1,73 @@
+//! The kinds of failures of progress. Shrinking keeps the kind, and a search sorts its failures by it.
+//!
+//! [`Failure`] and [`Property`] are released and cannot grow, so the description of a failure begins with the
+//! sentence of its kind.
+
+use crate::property::{Breach, Failure, Property};
+use std::fmt::Display;
+
+macro_rules! stalls {
+    ($($name:ident: $sentence:literal,)*) => {
+        /// A way in which a cluster violates [`Property::Liveness`].
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Stall {
+            $(#[doc = $sentence] $name,)*
+        }
+
+        impl Stall {
+            const ALL: &[Self] = &[$(Self::$name),*];
+
+            fn sentence(self) -> &'static str {
+                match self {
+                    $(Self::$name => $sentence,)*
+                }
+            }
+        }
+    };
+}
+
+stalls! {
+    Service: "A group does not serve under lasting faults",
+    Leaders: "The leader changes again and again",
+    HandOver: "A leader hands over to a member that cannot lead",
+    DeadQuorum: "A change has made a group depend on a dead member",
+    Transfer: "A transfer of the leadership does not succeed",
+    Change: "A change of members does not end",
+    Address: "A change of address does not end",
+    Move: "A move does not end",
+    Readmission: "A re-admission does not end",
+    Backup: "A backup does not succeed",
+    Recovery: "The recovery of a group does not end",
+    Agreement: "The members do not agree after the faults",
+    Placement: "A host does not run its members",
+    NewGroup: "A new group starts late",
+    Client: "A client is not served after the faults",
+    Stream: "A stream between a client and a host fails",
+    Quiescence: "Idle groups do not quiesce",
+    Resources: "Memory or disk space is not released",
+    Verdict: "The verdict is not healthy after the faults",
+    Failover: "A group elects no leader after the loss of a host",
+    Balance: "The leaders do not spread over the hosts",
+    Run: "The run does not end",
+}
+
+impl Stall {
+    /// The description of a failure of this kind.
+    pub(crate) fn because(self, why: impl Display) -> String {
+        format!("{}: {why}", self.sentence())
+    }
+
+    /// Fails the run with this kind, unless the condition holds.
+    pub(crate) fn unless(self, holds: bool, why: impl FnOnce() -> String) -> Result<(), Breach> {
+        if holds { Ok(()) } else { Err(Breach(Property::Liveness, self.because(why()))) }
+    }
+}
+
+/// A sentence that is the same for all failures of one kind.
+pub fn failure_kind(failure: &Failure) -> String {
+    let mut sentences = Stall::ALL.iter().map(|stall| stall.sentence());
+    match sentences.find(|sentence| failure.detail.contains(sentence)) {
+        Some(sentence) if failure.property == Property::Liveness => sentence.to_owned(),
+        _ => format!("{:?} is violated", failure.property),
+    }
+}
