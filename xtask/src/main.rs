@@ -20,6 +20,7 @@ mod release;
 mod rule_mutation_table;
 mod rule_mutations;
 mod search;
+mod seeds;
 mod site;
 mod source;
 mod tidy;
@@ -61,6 +62,9 @@ Development commands of this workspace.
                                     that a test detects it; --write updates the catalogue of faults,
                                     --node [NUMBERS] builds only those of xtask/node_mutations.toml
   cargo xtask readme                checks the first commands of the README
+  cargo xtask seeds [MINUTES] [SEED]
+                                    simulates members, hosts and a typed state machine for 10 MINUTES,
+                                    from a random SEED on; --typed SEED prints one run of the latter
   cargo xtask site --out DIR [--without-lesson]
                                     writes the manual and the lesson as a site; needs mdBook
   cargo xtask tidy                  checks file headers, links in documents (to files, code and moments
@@ -136,6 +140,10 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         ["mutations", "--node", only @ ..] => mutations::run_node(&workspace, only)?,
         ["mutations", "--write"] => mutations::run(&workspace, true)?,
         ["readme"] => readme::check(&workspace)?,
+        ["seeds"] => seeds::search(&workspace, "10", None)?,
+        ["seeds", "--typed", seed] => seeds::replay_typed(&workspace, seed)?,
+        ["seeds", minutes] => seeds::search(&workspace, minutes, None)?,
+        ["seeds", minutes, first] => seeds::search(&workspace, minutes, Some(first))?,
         ["tidy"] => tidy::check(&workspace)?,
         ["upgrade"] => upgrade::run(&workspace, None, "20")?,
         ["upgrade", "--build"] => upgrade::build_all(&workspace)?,

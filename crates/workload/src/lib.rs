@@ -2,7 +2,7 @@
 //!
 //! `clients/` has the clients of the store, and the model of their results. `recorder/` observes a run,
 //! and passes it to `driftless-play` for the lesson "Watch Raft decide". Hosts run the typed state
-//! machine in `bank.rs` instead of the store.
+//! machine in `bank.rs` instead of the store. `search.rs` tries new seeds, for `cargo xtask seeds`.
 //!
 //! The functions are not generic, so the simulator is compiled for each workload once, in this package.
 
@@ -11,6 +11,7 @@
 mod bank;
 mod clients;
 mod recorder;
+pub mod search;
 
 pub use recorder::SimRecorder;
 
@@ -30,10 +31,7 @@ pub fn run(
     recorder: Option<&mut SimRecorder>,
 ) -> Outcome {
     if has_hosts(&scenario) {
-        return run_world(
-            typed_world(scenario, &bank::draw_command, Arc::new(Bank::is_balanced)),
-            narrate,
-        );
+        return run_bank(scenario, narrate);
     }
     let workload = KvWorkload::new(&scenario.plan);
     let world = World::of_scenario(scenario, workload);
@@ -41,6 +39,11 @@ pub fn run(
         Some(recorder) => run_world(world.observed(recorder), narrate),
         None => run_world(world, narrate),
     }
+}
+
+/// Simulates the typed state machine, as `simulate` does. The members may be hosts.
+pub fn run_bank(scenario: Scenario, narrate: Option<fn(&str)>) -> Outcome {
+    run_world(typed_world(scenario, &bank::draw_command, Arc::new(Bank::is_balanced)), narrate)
 }
 
 fn run_world<M: StateMachine>(
