@@ -125,7 +125,7 @@ impl Member {
         match &mut done {
             // The node must not count on space that the waiting records of other members need.
             LogDone::Appended { room, .. } | LogDone::Room(room) => {
-                *room = shared.space.free_for(self.slot)
+                *room = shared.space.free_for(self.slot);
             }
             LogDone::Read { id, .. } => {
                 if let Some(peer) = self.node.receiver_of_read(*id) {

@@ -57,7 +57,7 @@ impl fmt::Display for LastingFaults {
                 MemberFault::Hangs => write!(f, "hangs.")?,
                 MemberFault::FullDisk => write!(f, "has a full disk.")?,
                 MemberFault::CutLinks { to_all: true, .. } => {
-                    write!(f, "is cut off from all others.")?
+                    write!(f, "is cut off from all others.")?;
                 }
                 MemberFault::CutLinks { .. } => write!(f, "is cut off from another member.")?,
                 MemberFault::SlowLinks { delay_us } => {

@@ -184,8 +184,12 @@ fn check_progress_without(cluster: &Cluster<'_, impl StateMachine>, lost: LostMe
     };
     // The leader waits for a data member for half of this time, then commits without it.
     let waited_us = blocked_since.map_or(0, |since| progress_at.saturating_sub(since));
+    // With leases, its timeout can be twice that of the plan.
+    let leader = cluster.leader_of(cluster.main_group());
+    let timeout_us = leader
+        .map_or(cluster.plan.election_timeout_us, |node| node.raft().config().election_timeout_us);
     ensure!(
-        was_leader || waited_us <= cluster.plan.election_timeout_us,
+        was_leader || waited_us <= timeout_us,
         SurvivesOneLoss,
         "member {member} did not lead, and its loss blocked writes for {waited_us} us"
     );
