@@ -8,6 +8,7 @@
 use crate::api::KnownCluster;
 use crate::disk::Disk;
 use crate::error::{OpenError, is_full};
+use crate::group::COPY;
 use crate::mirrored_file;
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_codec::record::{EntryHead, StateHead};
@@ -73,7 +74,8 @@ impl ClusterScan {
 
     /// Adds the next record of the log.
     pub(crate) fn record(&mut self, state: &StateHead<'_>, body: &[u8]) {
-        if self.group > Some(state.group) {
+        // The records of a copy do not say whose entries they have.
+        if state.group == COPY || self.group > Some(state.group) {
             return;
         }
         if self.group < Some(state.group) {
@@ -96,8 +98,12 @@ impl ClusterScan {
         self.commit_index = self.commit_index.max(state.hard_state.commit_index);
     }
 
-    /// Combines the file and the log.
-    pub(crate) fn finish(self) -> KnownCluster {
+    /// Combines the file and the log, which has these groups.
+    pub(crate) fn finish(self, groups: impl Iterator<Item = GroupId>) -> KnownCluster {
+        // If the highest group exists only as a copy, the scan has read another group.
+        if groups.filter(|group| *group != COPY).max() != self.group {
+            return self.known;
+        }
         let Self { mut known, founders, commit_index, addresses, .. } = self;
         for (index, PeerAddress { node_id, address }) in addresses {
             known.through = index;

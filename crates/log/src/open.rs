@@ -362,7 +362,7 @@ pub(crate) fn load<D: Disk>(
         reached.check(end.sequence, ids.contains(&reached.segment))?;
     }
     let unconfirmed = unconfirmed.pop_front().map(|(_, place)| place);
-    let cluster = cluster.finish();
+    let cluster = cluster.finish(groups.keys().copied());
     Ok(Loaded {
         segments,
         groups,

@@ -1,11 +1,13 @@
 //! The information about the cluster that is available before the log is applied.
 
 use super::basics::{GROUP, create, members, open, record};
+use crate::group::COPY;
+use crate::internal::{Notes, SharedLog};
 use crate::memory::MemoryDisk;
-use crate::{Disk, KnownCluster, Log, Record};
+use crate::{Disk, KnownCluster, Log, Record, SnapshotMeta};
 use bytes::Bytes;
 use driftless_codec::{BootstrapId, Entry, EntryKind, Founders, PeerAddress};
-use driftless_raft::{Index, NodeId, Position};
+use driftless_raft::{GroupId, Index, NodeId, Position};
 use std::collections::BTreeMap;
 
 fn entry_record(index: u64, kind: EntryKind, payload: Bytes) -> Record {
@@ -78,4 +80,24 @@ fn only_later_entries_are_added_to_the_file() {
     assert_eq!(addresses(&open(&disk).identity.cluster), [(2, "b:3,b:2,b:1")]);
     assert_eq!(Log::owner(&disk).unwrap().map(|owner| owner.node_id), Some(NodeId(1)));
     assert_eq!(open(&disk).log.span(GROUP).unwrap().1, Index(3));
+}
+
+/// A host that took the bootstrap of a hosted group for its own would be refused by its cluster.
+#[test]
+fn copies_and_other_groups_say_nothing_about_the_cluster() {
+    let disk = MemoryDisk::new();
+    let mut log = SharedLog { inner: create(&disk) };
+    let foreign = BootstrapId::UNKNOWN.completed(9).to_peer_address().encode();
+    let mut original = entry_record(1, EntryKind::PeerAddress, foreign);
+    original.hard_state.commit_index = Index(1);
+    let base = SnapshotMeta { last: Position::ZERO, membership: members() };
+    let copy = Record { group: COPY, snapshot: Some(Box::new(base)), ..original.clone() };
+    log.append(&[copy], &Notes::default()).unwrap();
+    assert_eq!(open(&disk.fork()).identity.cluster.founding, BootstrapId::by(&members()));
+
+    // The highest group now has no records of its own.
+    let mut notes = Notes::default();
+    notes.replace_with_copy(GroupId(u64::MAX));
+    log.append(&[original], &notes).unwrap();
+    assert_eq!(open(&disk).identity.cluster.founding, BootstrapId::UNKNOWN);
 }
