@@ -105,7 +105,9 @@ fn run_at(distance: Distance, plan: &Plan, clients: Clients) -> (Timeline, RunRe
 
 #[test]
 fn simulations_of_distant_members_succeed() {
-    let verdict = Campaign::new(Plan::FIRST_DISTANT_SEED, 100).run(|_| Clients::default(), |_| {});
+    // The commands are too small to fill a narrow link, so the snapshots must do that.
+    let verdict =
+        Campaign::new(Plan::FIRST_DISTANT_SEED, 100).run(|_| Clients::with_padding(8_000), |_| {});
     assert!(verdict.is_good(), "{:#?}, missing: {:?}", verdict.failures, verdict.missing);
     assert!(verdict.report.of_distance().all(|(_, count)| count > 0), "{}", verdict.report);
 }
