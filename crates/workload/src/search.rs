@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// The section of the manual that lists the known kinds of failures.
 const OPEN_HEADING: &str = "\n## Open failures\n";
 
-/// What a seed simulates.
+/// The kind of cluster that a seed simulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     Members,

@@ -1,4 +1,4 @@
-//! What a leader concludes from the answers of its followers. Beyond Figure 2.
+//! The kinds of contact between a leader and its followers. Beyond Figure 2.
 //!
 //! An answer is *recent* if it has arrived within an election timeout. It is *timely* if its round was also sent
 //! within that time. Behind a slow link, a follower gives recent answers, but no timely ones.
