@@ -3,6 +3,7 @@
 
 use bytes::Bytes;
 use driftless_codec::frame::{HEADER_BYTES, PeerFrame};
+use driftless_codec::internal::PeerMessage;
 use driftless_codec::raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term};
 use driftless_codec::record::{
     Content, EntryHead, Head, HeadContent, RECORD_ALIGNMENT, Salt, Stamp, State, encode,
@@ -24,6 +25,10 @@ pub fn peer_frame(input: &[u8]) {
     frame[4..8].copy_from_slice(&checksum.to_le_bytes());
     let frame = Bytes::from(frame);
     let _ = driftless_codec::internal::HostFrame::decode(&frame);
+    if let Ok((group, message)) = PeerMessage::decode(frame.clone()) {
+        let encoded: Bytes = message.encode(group).concat().into();
+        assert_eq!(PeerMessage::decode(encoded), Ok((group, message)));
+    }
     if let Ok((group, frame)) = PeerFrame::decode(&frame) {
         let encoded: Bytes = frame.encode(group).concat().into();
         assert_eq!(PeerFrame::decode(&encoded), Ok((group, frame)));

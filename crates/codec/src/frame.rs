@@ -174,8 +174,7 @@ pub enum PeerFrame {
         /// of the new members is reachable.
         forced: bool,
     },
-    /// The result of a membership change. With a reserved request number, it carries the question
-    /// whether a voter has applied an entry, the confirmation, or a claim to a turn for a snapshot.
+    /// The result of a membership change. A few request numbers are reserved (`peer_message.rs`).
     ChangeAnswer {
         /// The request.
         request: u64,

@@ -170,30 +170,15 @@ impl PeerFrame {
 
     /// Decodes a frame that the caller does not keep. This saves sharing its buffer.
     pub fn decode_owned(frame: Bytes) -> Result<(GroupId, Self), FrameError> {
-        let length = frame_len(&frame)?;
-        if length != frame.len() || frame.len() < HEADER_BYTES {
-            return Err(FrameError::Length(frame.len()));
-        }
-        let computed = crc32c::crc32c(&frame[8..]);
-        let mut reader = Reader::new(frame);
-        reader.u32("the length")?;
-        if reader.u32("the checksum")? != computed {
-            return Err(FrameError::Checksum);
-        }
-        let version = reader.u8("the version")?;
-        if version != FRAME_VERSION {
-            return Err(FrameError::Version(version));
-        }
-        let kind = reader.u8("the kind")?;
-        let announced = Version(reader.u16("the sender's version")?);
-        let group = GroupId(reader.u64("the group")?);
-        let frame = Self::decode_body(kind, announced, &mut reader)?;
-        reader.end()?;
-        Ok((group, frame))
+        decode_frame(frame, Self::decode_body)
     }
 
     /// `announced` is the version in the header.
-    fn decode_body(kind: u8, announced: Version, reader: &mut Reader) -> Result<Self, DecodeError> {
+    pub(crate) fn decode_body(
+        kind: u8,
+        announced: Version,
+        reader: &mut Reader,
+    ) -> Result<Self, DecodeError> {
         Ok(match kind {
             1 => Self::Hello(Hello { version: announced, ..Hello::decode(reader)? }),
             2 => Self::HelloReply(HelloReply { version: announced, ..HelloReply::decode(reader)? }),
@@ -268,6 +253,34 @@ impl PeerFrame {
             }
         })
     }
+}
+
+/// Checks the header of a complete frame. `decode_body` gets the kind and the version from that header, and must
+/// read the whole body.
+pub(crate) fn decode_frame<T>(
+    frame: Bytes,
+    decode_body: impl FnOnce(u8, Version, &mut Reader) -> Result<T, DecodeError>,
+) -> Result<(GroupId, T), FrameError> {
+    let length = frame_len(&frame)?;
+    if length != frame.len() || frame.len() < HEADER_BYTES {
+        return Err(FrameError::Length(frame.len()));
+    }
+    let computed = crc32c::crc32c(&frame[8..]);
+    let mut reader = Reader::new(frame);
+    reader.u32("the length")?;
+    if reader.u32("the checksum")? != computed {
+        return Err(FrameError::Checksum);
+    }
+    let version = reader.u8("the version")?;
+    if version != FRAME_VERSION {
+        return Err(FrameError::Version(version));
+    }
+    let kind = reader.u8("the kind")?;
+    let announced = Version(reader.u16("the sender's version")?);
+    let group = GroupId(reader.u64("the group")?);
+    let body = decode_body(kind, announced, &mut reader)?;
+    reader.end()?;
+    Ok((group, body))
 }
 
 /// The total length of the payloads that are copied into a frame.

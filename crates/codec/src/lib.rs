@@ -23,6 +23,7 @@ mod lookup;
 pub mod membership;
 mod message;
 mod peer_address;
+mod peer_message;
 pub mod record;
 mod repair_reply;
 mod version;

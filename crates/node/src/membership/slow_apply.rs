@@ -8,8 +8,7 @@
 //! after 2 s. If a command takes 3 s on a voter, the leader has 6 s to finish it. That also holds if the voter
 //! took 3 s for another recent batch: members that are blocked in turn are equally slow.
 
-use driftless_codec::PeerFrame;
-use driftless_raft::{ChangeRefusal, Index, NodeId, Time};
+use driftless_raft::{Index, NodeId, Time};
 use std::collections::BTreeMap;
 
 /// A batch is slow after an election timeout, but not before this time. A busy machine can delay a
@@ -21,40 +20,6 @@ const QUESTIONS: u64 = 4;
 const GRACE_MAX: u64 = 10;
 /// A member remembers its longest batch for this many times its duration.
 const REMEMBERED_TIMES: u64 = 8;
-
-/// A message about the last entry of the leader's batch.
-///
-/// It is sent as a `ChangeAnswer` with a reserved request number. Members of all releases ignore the
-/// answer to a request that they have not sent, so the message needs no new protocol version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ApplyProbe {
-    /// The leader asks whether the receiver has applied this entry.
-    Question(Index),
-    /// The sender has applied this entry, and can lead. Other members do not reply.
-    Confirmation(Index),
-}
-
-impl ApplyProbe {
-    const QUESTION: u64 = u64::from_le_bytes(*b"applied?");
-    const CONFIRMATION: u64 = u64::from_le_bytes(*b"applied!");
-
-    pub(crate) fn frame(self) -> PeerFrame {
-        let (request, index) = match self {
-            Self::Question(index) => (Self::QUESTION, index),
-            Self::Confirmation(index) => (Self::CONFIRMATION, index),
-        };
-        PeerFrame::ChangeAnswer { request, answer: Ok(index) }
-    }
-
-    /// The message in the fields of a `ChangeAnswer`, if there is one.
-    pub(crate) fn of(request: u64, answer: Result<Index, ChangeRefusal>) -> Option<Self> {
-        match request {
-            Self::QUESTION => answer.ok().map(Self::Question),
-            Self::CONFIRMATION => answer.ok().map(Self::Confirmation),
-            _ => None,
-        }
-    }
-}
 
 /// The duration of the current batch, and the voters that have finished it.
 #[derive(Debug)]

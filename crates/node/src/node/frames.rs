@@ -2,15 +2,14 @@
 
 use crate::apply::tally::ComparisonEntry;
 use crate::envelope::{ENVELOPE_BYTES, OpenSession};
-use crate::membership::slow_apply::ApplyProbe;
 use crate::node::Node;
 use crate::peers::LinkChange;
 use crate::peers::dialling::MembershipView;
 use crate::port::{Action, FrameFault, LinkId, SnapshotChunk};
-use crate::snapshots::turns::Claim;
 use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
+use driftless_codec::internal::PeerMessage;
 use driftless_codec::{Entry, EntryKind, PeerAddress, PeerFrame};
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Term, Zone};
@@ -26,23 +25,47 @@ impl Node {
         if !self.peers.is_open(link) {
             return;
         }
-        let change = match PeerFrame::decode_owned(frame) {
+        let change = match PeerMessage::decode(frame) {
             Ok((group, _)) if group != self.peers.group() => {
                 self.peers.close(link, FrameFault::WrongGroup(group), actions)
             }
-            Ok((_, frame)) => {
+            Ok((_, message)) => {
                 if let Some(peer) = self.peers.sender(link) {
-                    self.peer_frame(moment, link, peer, frame, actions);
+                    self.peer_message(moment, link, peer, message, actions);
                     return;
                 }
                 // The hello may come from a member that must be re-admitted.
                 self.changes.mark_due();
                 let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
-                self.peers.on_handshake(link, &frame, view, actions)
+                match message {
+                    PeerMessage::Frame(frame) => {
+                        self.peers.on_handshake(link, &frame, view, actions)
+                    }
+                    _ => self.peers.close(link, FrameFault::OutOfTurn, actions),
+                }
             }
             Err(error) => self.peers.close(link, FrameFault::Malformed(error), actions),
         };
         self.links_changed(moment, change, actions);
+    }
+
+    fn peer_message(
+        &mut self,
+        moment: Moment,
+        link: LinkId,
+        peer: NodeId,
+        message: PeerMessage,
+        actions: &mut Vec<Action>,
+    ) {
+        if self.storage.repair.is_repairing() && !is_allowed_during_repair(&message) {
+            return;
+        }
+        match message {
+            PeerMessage::Frame(frame) => self.peer_frame(moment, link, peer, frame, actions),
+            PeerMessage::ApplyProbe(probe) => self.on_apply_probe(moment, peer, probe, actions),
+            PeerMessage::SnapshotClaim(claim) => self.turns.received(moment.now, peer, claim),
+            PeerMessage::DiskFull => self.storage.space.peer_is_full(moment.now, peer),
+        }
     }
 
     fn peer_frame(
@@ -53,9 +76,6 @@ impl Node {
         frame: PeerFrame,
         actions: &mut Vec<Action>,
     ) {
-        if self.storage.repair.is_repairing() && !is_allowed_during_repair(&frame) {
-            return;
-        }
         let other = match frame.into_message() {
             Ok((Message::InstallSnapshot { .. }, _)) if !self.may_be_witness() => {
                 // A data member must receive the chunks of the snapshot first.
@@ -84,11 +104,6 @@ impl Node {
                 if self.raft.role() != Role::Leader {
                     self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
                 }
-            }
-            PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences }
-                if sequences.is_empty() =>
-            {
-                self.storage.space.peer_is_full(moment.now, peer);
             }
             PeerFrame::ForwardRefused { refusal, sequences } => {
                 self.forward_refused(moment, refusal, &sequences, actions);
@@ -122,12 +137,6 @@ impl Node {
                 self.on_change_request(moment, peer, request, changes, forced, actions);
             }
             PeerFrame::ChangeAnswer { request, answer } => {
-                if let Some(probe) = ApplyProbe::of(request, answer) {
-                    return self.on_apply_probe(moment, peer, probe, actions);
-                }
-                if let Some(claim) = Claim::of(request, answer) {
-                    return self.turns.received(moment.now, peer, claim);
-                }
                 let applied = self.applier.applied().index;
                 actions.extend(self.changes.on_reply(moment.now, applied, request, answer));
             }
@@ -271,7 +280,8 @@ impl Node {
 }
 
 /// Whether a member accepts this frame while its log is being repaired.
-fn is_allowed_during_repair(frame: &PeerFrame) -> bool {
+fn is_allowed_during_repair(message: &PeerMessage) -> bool {
+    let PeerMessage::Frame(frame) = message else { return false };
     matches!(
         frame,
         PeerFrame::AskEntries { .. }

@@ -3,8 +3,8 @@
 use crate::node::Node;
 use crate::port::{Action, Report};
 use crate::storage::log_space::{FreesSpace, FullDisks, entry_bytes};
-use driftless_codec::frame::ForwardRefusal;
-use driftless_codec::{Entry, PeerFrame};
+use driftless_codec::Entry;
+use driftless_codec::internal::PeerMessage;
 use driftless_log::Room;
 use driftless_raft::internal::woke_at;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Time};
@@ -112,7 +112,7 @@ impl Node {
     fn report_refusal(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.storage.space.is_report_due(now) {
             for &peer in self.peers.reached().keys() {
-                self.peers.send(peer, &disk_is_full(), actions);
+                self.peers.send_message(peer, &PeerMessage::DiskFull, actions);
             }
         }
     }
@@ -193,7 +193,7 @@ impl Node {
         if self.storage.space.is_low()
             && (self.storage.space.is_report_due(now) || fitting < entries.len())
         {
-            self.peers.send(from, &disk_is_full(), actions);
+            self.peers.send_message(from, &PeerMessage::DiskFull, actions);
         }
         if fitting == entries.len() {
             return;
@@ -209,9 +209,4 @@ impl Node {
         memberships.cut_after(last);
         *leader_commit = (*leader_commit).min(last);
     }
-}
-
-/// The report of a full disk: a refusal without commands.
-fn disk_is_full() -> PeerFrame {
-    PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences: Vec::new() }
 }

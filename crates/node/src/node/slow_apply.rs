@@ -1,9 +1,9 @@
 //! Hands over the leadership while the state machine does not finish a batch.
 //! `membership/slow_apply.rs` decides when.
 
-use crate::membership::slow_apply::ApplyProbe;
 use crate::node::Node;
 use crate::port::{Action, Report};
+use driftless_codec::internal::{ApplyProbe, PeerMessage};
 use driftless_raft::{Input, Moment, NodeId, Role, Time};
 
 impl Node {
@@ -16,10 +16,10 @@ impl Node {
             self.slow_apply.asked(now);
             // Members cut their batches differently. A voter that has applied only a part of this
             // batch may be about to begin the slow command.
-            let question = ApplyProbe::Question(self.applier.last_begun()).frame();
+            let question = PeerMessage::ApplyProbe(ApplyProbe::Question(self.applier.last_begun()));
             let members = self.raft.membership();
             for &voter in members.voters.iter().filter(|id| **id != me && members.may_lead(**id)) {
-                self.peers.send(voter, &question, actions);
+                self.peers.send_message(voter, &question, actions);
             }
         }
         self.yield_while_blocked(moment, actions);
@@ -43,7 +43,8 @@ impl Node {
             ApplyProbe::Question(last) => {
                 let is_faster = self.slow_apply.on_question(now, last);
                 if is_faster && last <= self.applier.applied().index && self.can_take_over(now) {
-                    self.peers.send(peer, &ApplyProbe::Confirmation(last).frame(), actions);
+                    let confirmation = PeerMessage::ApplyProbe(ApplyProbe::Confirmation(last));
+                    self.peers.send_message(peer, &confirmation, actions);
                 }
             }
             ApplyProbe::Confirmation(last) => {

@@ -2,7 +2,8 @@
 
 use crate::node::Node;
 use crate::port::Action;
-use crate::snapshots::turns::{Claim, places};
+use crate::snapshots::turns::places;
+use driftless_codec::internal::{PeerMessage, SnapshotClaim};
 use driftless_raft::{Index, Time};
 
 impl Node {
@@ -26,25 +27,27 @@ impl Node {
     /// Tells the voters whether this member waits or saves, and begins its snapshot in its turn.
     pub(super) fn take_turns(&mut self, now: Time, actions: &mut Vec<Action>) {
         let claim = if self.snapshots.is_saving() {
-            Claim::Saving
+            SnapshotClaim::Saving
         } else if self.takes_turns()
             && self.snapshots.due(&self.options, false)
             && !self.storage.repair.lacks_snapshot()
         {
-            Claim::Waiting(self.snapshots.newest().map_or(Index(0), |newest| newest.last.index))
+            SnapshotClaim::Waiting(
+                self.snapshots.newest().map_or(Index(0), |newest| newest.last.index),
+            )
         } else {
-            Claim::None
+            SnapshotClaim::None
         };
         let has_waited = self.turns.is_waiting();
         let is_granted = self.turns.update(now, claim, &self.raft.membership().voters);
         if let Some(claim) = self.turns.take_announcement(now, self.takes_turns()) {
-            let (me, frame) = (self.raft.id(), claim.frame());
+            let me = self.raft.id();
             for &voter in self.raft.membership().voters.iter().filter(|id| **id != me) {
-                self.peers.send(voter, &frame, actions);
+                self.peers.send_message(voter, &PeerMessage::SnapshotClaim(claim), actions);
             }
         }
         // A change of members can end the wait without a turn.
-        if is_granted || has_waited && claim == Claim::None {
+        if is_granted || has_waited && claim == SnapshotClaim::None {
             self.advance_state_machine(actions);
         }
     }

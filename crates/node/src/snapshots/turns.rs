@@ -5,8 +5,8 @@
 //! remains without it and without the voters that are ahead of it. No leader is needed, and a member
 //! that is silent delays no other. Only latency depends on this: the snapshots may overlap.
 
-use driftless_codec::PeerFrame;
-use driftless_raft::{ChangeRefusal, Config, Index, NodeId, NodeSet, Time};
+use driftless_codec::internal::SnapshotClaim;
+use driftless_raft::{Config, NodeId, NodeSet, Time};
 use std::collections::BTreeMap;
 
 /// A member waits for at most this time.
@@ -14,50 +14,13 @@ const WAIT_US_MAX: u64 = 300_000_000;
 /// A member repeats its claim this many times within an election timeout. Without that, it expires.
 const REPEATS: u64 = 4;
 
-/// The place of a member in the queue. Lower claims are ahead, and then lower member IDs.
-///
-/// Like an [`ApplyProbe`](crate::membership::slow_apply::ApplyProbe), it is sent as a `ChangeAnswer`
-/// with a reserved request number.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Claim {
-    Saving,
-    /// The member waits, and its newest snapshot ends with this entry.
-    Waiting(Index),
-    None,
-}
-
-impl Claim {
-    const SAVING: u64 = u64::from_le_bytes(*b"snapsave");
-    const WAITING: u64 = u64::from_le_bytes(*b"snapwait");
-    const NONE: u64 = u64::from_le_bytes(*b"snapnone");
-
-    pub(crate) fn frame(self) -> PeerFrame {
-        let (request, index) = match self {
-            Self::Saving => (Self::SAVING, Index(0)),
-            Self::Waiting(newest) => (Self::WAITING, newest),
-            Self::None => (Self::NONE, Index(0)),
-        };
-        PeerFrame::ChangeAnswer { request, answer: Ok(index) }
-    }
-
-    /// The claim in the fields of a `ChangeAnswer`, if there is one.
-    pub(crate) fn of(request: u64, answer: Result<Index, ChangeRefusal>) -> Option<Self> {
-        match request {
-            Self::SAVING => Some(Self::Saving),
-            Self::WAITING => answer.ok().map(Self::Waiting),
-            Self::NONE => Some(Self::None),
-            _ => None,
-        }
-    }
-}
-
 /// The claims of this member and of its peers.
 #[derive(Debug)]
 pub(crate) struct Turns {
     me: NodeId,
     heartbeat_interval_us: u64,
     election_timeout_us: u64,
-    own: Claim,
+    own: SnapshotClaim,
     /// When this member made its claim, and when it repeats it.
     since: Time,
     repeat_at: Time,
@@ -68,7 +31,7 @@ pub(crate) struct Turns {
     /// Whether the peers know of the claim.
     is_announced: bool,
     /// The claims of the peers, and when they expire.
-    peers: BTreeMap<NodeId, (Claim, Time)>,
+    peers: BTreeMap<NodeId, (SnapshotClaim, Time)>,
 }
 
 /// How many voters may save at the same time. If this is 0, every snapshot slows down the quorum.
@@ -82,7 +45,7 @@ impl Turns {
             me: config.id,
             heartbeat_interval_us: config.heartbeat_interval_us,
             election_timeout_us: config.election_timeout_us,
-            own: Claim::None,
+            own: SnapshotClaim::None,
             since: Time(0),
             repeat_at: Time(0),
             is_granted: false,
@@ -93,11 +56,11 @@ impl Turns {
     }
 
     pub(crate) fn is_idle(&self) -> bool {
-        self.own == Claim::None
+        self.own == SnapshotClaim::None
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
-        matches!(self.own, Claim::Waiting(_))
+        matches!(self.own, SnapshotClaim::Waiting(_))
     }
 
     pub(crate) fn is_granted(&self) -> bool {
@@ -108,16 +71,16 @@ impl Turns {
         self.was_slow
     }
 
-    pub(crate) fn received(&mut self, now: Time, peer: NodeId, claim: Claim) {
+    pub(crate) fn received(&mut self, now: Time, peer: NodeId, claim: SnapshotClaim) {
         self.peers.retain(|_, (_, until)| now < *until);
         self.peers.insert(peer, (claim, now.after(self.election_timeout_us)));
     }
 
     /// Sets the state of this member. Returns whether its turn begins now.
-    pub(crate) fn update(&mut self, now: Time, own: Claim, voters: &NodeSet) -> bool {
+    pub(crate) fn update(&mut self, now: Time, own: SnapshotClaim, voters: &NodeSet) -> bool {
         let lasted_us = now.since(self.since);
         if own != self.own {
-            if self.own == Claim::Saving {
+            if self.own == SnapshotClaim::Saving {
                 self.was_slow = lasted_us > self.heartbeat_interval_us;
             }
             (self.own, self.since, self.repeat_at, self.is_granted) = (own, now, now, false);
@@ -138,16 +101,20 @@ impl Turns {
     }
 
     /// The claim to send to the voters now. A member that takes no turns makes none.
-    pub(crate) fn take_announcement(&mut self, now: Time, takes_turns: bool) -> Option<Claim> {
+    pub(crate) fn take_announcement(
+        &mut self,
+        now: Time,
+        takes_turns: bool,
+    ) -> Option<SnapshotClaim> {
         let claim = match self.own {
-            _ if !takes_turns => Claim::None,
-            _ if self.is_granted => Claim::Saving,
+            _ if !takes_turns => SnapshotClaim::None,
+            _ if self.is_granted => SnapshotClaim::Saving,
             own => own,
         };
-        if now < self.repeat_at || claim == Claim::None && !self.is_announced {
+        if now < self.repeat_at || claim == SnapshotClaim::None && !self.is_announced {
             return None;
         }
-        self.is_announced = claim != Claim::None;
+        self.is_announced = claim != SnapshotClaim::None;
         self.repeat_at = now.after(self.election_timeout_us / REPEATS);
         Some(claim)
     }
@@ -156,6 +123,7 @@ impl Turns {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use driftless_raft::Index;
 
     const SECOND_US: u64 = 1_000_000;
 
@@ -166,9 +134,9 @@ mod tests {
         (0..1_000).find(|&second| {
             let now = Time(second * SECOND_US);
             if second <= saves_until {
-                turns.received(now, NodeId(2), Claim::Saving);
+                turns.received(now, NodeId(2), SnapshotClaim::Saving);
             }
-            turns.update(now, Claim::Waiting(Index(0)), &voters)
+            turns.update(now, SnapshotClaim::Waiting(Index(0)), &voters)
         })
     }
 

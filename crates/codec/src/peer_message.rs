@@ -1,0 +1,108 @@
+//! The messages between members.
+//!
+//! [`PeerFrame`] is released and exhaustive, so later messages are variants of [`PeerMessage`]. A new message gets
+//! its own kind of frame. `PeerFrame` has the kinds 1 to 17, and the kinds of hosts begin at 128.
+//!
+//! Released members expect six messages inside other frames. Only this module knows that encoding:
+//!
+//! | message | frame |
+//! |---|---|
+//! | the two [`ApplyProbe`]s and the three [`SnapshotClaim`]s | a `ChangeAnswer` with a reserved request number |
+//! | [`PeerMessage::DiskFull`] | a `ForwardRefused` without commands |
+//!
+//! These six need no [`Version`](crate::Version), because every release ignores an answer that it does not wait for.
+
+use crate::frame::{ForwardRefusal, FrameError, PeerFrame};
+use crate::frame_encoding::decode_frame;
+use bytes::Bytes;
+use driftless_raft::{GroupId, Index};
+
+const APPLY_QUESTION: u64 = u64::from_le_bytes(*b"applied?");
+const APPLY_CONFIRMATION: u64 = u64::from_le_bytes(*b"applied!");
+const CLAIM_SAVING: u64 = u64::from_le_bytes(*b"snapsave");
+const CLAIM_WAITING: u64 = u64::from_le_bytes(*b"snapwait");
+const CLAIM_NONE: u64 = u64::from_le_bytes(*b"snapnone");
+
+/// A message from one member to another.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost an allocation for most messages")]
+pub enum PeerMessage {
+    /// A message that has its own variant in the released type.
+    Frame(PeerFrame),
+    /// A leader with a slow batch looks for a successor.
+    ApplyProbe(ApplyProbe),
+    /// The sender announces its place in the queue for saving snapshots.
+    SnapshotClaim(SnapshotClaim),
+    /// The sender's disk is full, so it may have discarded entries of the receiver.
+    DiskFull,
+}
+
+/// A message about the last entry of the leader's batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ApplyProbe {
+    /// The leader asks whether the receiver has applied this entry.
+    Question(Index),
+    /// The sender has applied this entry, and can lead. Other members do not reply.
+    Confirmation(Index),
+}
+
+/// The place of a member in the queue for saving snapshots. Lower claims are ahead, and then lower member IDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SnapshotClaim {
+    /// The member saves a snapshot.
+    Saving,
+    /// The member waits, and its newest snapshot ends with this entry.
+    Waiting(Index),
+    /// The member neither saves nor waits.
+    None,
+}
+
+impl PeerMessage {
+    /// Encodes the message as a list of buffers, to be written in order.
+    pub fn encode(&self, group: GroupId) -> Vec<Bytes> {
+        let reserved =
+            |request, index| PeerFrame::ChangeAnswer { request, answer: Ok(index) }.encode(group);
+        match self {
+            Self::Frame(frame) => frame.encode(group),
+            Self::ApplyProbe(ApplyProbe::Question(last)) => reserved(APPLY_QUESTION, *last),
+            Self::ApplyProbe(ApplyProbe::Confirmation(last)) => reserved(APPLY_CONFIRMATION, *last),
+            Self::SnapshotClaim(SnapshotClaim::Saving) => reserved(CLAIM_SAVING, Index(0)),
+            Self::SnapshotClaim(SnapshotClaim::Waiting(newest)) => reserved(CLAIM_WAITING, *newest),
+            Self::SnapshotClaim(SnapshotClaim::None) => reserved(CLAIM_NONE, Index(0)),
+            Self::DiskFull => {
+                let refusal = ForwardRefusal::DiskFull;
+                PeerFrame::ForwardRefused { refusal, sequences: Vec::new() }.encode(group)
+            }
+        }
+    }
+
+    /// Decodes a complete frame, including its header.
+    pub fn decode(frame: Bytes) -> Result<(GroupId, Self), FrameError> {
+        decode_frame(frame, |kind, announced, body| {
+            PeerFrame::decode_body(kind, announced, body).map(Self::carried_by)
+        })
+    }
+
+    /// Returns the message that a released frame stands for.
+    fn carried_by(frame: PeerFrame) -> Self {
+        match frame {
+            PeerFrame::ChangeAnswer { request, answer } => match (request, answer) {
+                (APPLY_QUESTION, Ok(last)) => Self::ApplyProbe(ApplyProbe::Question(last)),
+                (APPLY_CONFIRMATION, Ok(last)) => Self::ApplyProbe(ApplyProbe::Confirmation(last)),
+                (CLAIM_SAVING, _) => Self::SnapshotClaim(SnapshotClaim::Saving),
+                (CLAIM_WAITING, Ok(newest)) => Self::SnapshotClaim(SnapshotClaim::Waiting(newest)),
+                (CLAIM_NONE, _) => Self::SnapshotClaim(SnapshotClaim::None),
+                _ => Self::Frame(frame),
+            },
+            PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences }
+                if sequences.is_empty() =>
+            {
+                Self::DiskFull
+            }
+            _ => Self::Frame(frame),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

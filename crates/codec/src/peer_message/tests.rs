@@ -1,0 +1,43 @@
+//! Tests of `peer_message.rs`.
+
+use super::*;
+use driftless_raft::ChangeRefusal;
+
+const GROUP: GroupId = GroupId(3);
+
+/// Checks both directions against a frame that is built without the encoder.
+fn check(message: PeerMessage, kind: u8, body: &[u8]) {
+    let checked = [&[1, kind, 0, 0][..], &GROUP.0.to_le_bytes(), body].concat();
+    let length = u32::try_from(8 + checked.len()).unwrap();
+    let checksum = crc32c::crc32c(&checked);
+    let frame = [&length.to_le_bytes()[..], &checksum.to_le_bytes(), &checked].concat();
+    assert_eq!(message.encode(GROUP).concat(), frame, "{message:?}");
+    assert_eq!(PeerMessage::decode(frame.into()), Ok((GROUP, message)));
+}
+
+#[test]
+fn messages_inside_other_frames_keep_their_released_bytes() {
+    let index = Index(0x0102);
+    let probe = PeerMessage::ApplyProbe;
+    check(probe(ApplyProbe::Question(index)), 10, b"applied?\0\x02\x01\0\0\0\0\0\0");
+    check(probe(ApplyProbe::Confirmation(index)), 10, b"applied!\0\x02\x01\0\0\0\0\0\0");
+    let claim = PeerMessage::SnapshotClaim;
+    check(claim(SnapshotClaim::Saving), 10, b"snapsave\0\0\0\0\0\0\0\0\0");
+    check(claim(SnapshotClaim::Waiting(index)), 10, b"snapwait\0\x02\x01\0\0\0\0\0\0");
+    check(claim(SnapshotClaim::None), 10, b"snapnone\0\0\0\0\0\0\0\0\0");
+    check(PeerMessage::DiskFull, 6, b"\x03\0\0\0\0");
+}
+
+#[test]
+fn ordinary_answers_and_refusals_remain_frames() {
+    for frame in [
+        PeerFrame::ChangeAnswer { request: 7, answer: Ok(Index(1)) },
+        PeerFrame::ChangeAnswer { request: APPLY_QUESTION, answer: Err(ChangeRefusal::NoChange) },
+        PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences: vec![1] },
+        PeerFrame::ForwardRefused { refusal: ForwardRefusal::Busy, sequences: Vec::new() },
+    ] {
+        let message = PeerMessage::Frame(frame);
+        let bytes = message.encode(GROUP).concat();
+        assert_eq!(PeerMessage::decode(bytes.into()), Ok((GROUP, message)));
+    }
+}
