@@ -7,7 +7,7 @@ use crate::input::Input;
 use crate::message::DelegateReport;
 use crate::outbox::{Promise, Waiting};
 use crate::roles::RoleState::{self, Candidate, Follower, Leader, PreCandidate};
-use crate::roles::{self, StepDown, refuse_change, refuse_transfer};
+use crate::roles::{StepDown, refuse_change, refuse_transfer};
 use crate::server_state::ServerState;
 use crate::types::{Moment, NodeId, Term};
 
@@ -74,8 +74,8 @@ impl Raft {
         if ends_quiescence(&input) {
             self.role.wake_up(&self.server.config, moment);
         }
-        if let Err(StepDown) = self.handle(context, input) {
-            self.role.step_down(&self.server, context);
+        if let Err(reason) = self.handle(context, input) {
+            self.role.step_down(&self.server, context, reason);
         }
         if !only_replicates {
             self.finish(context, before);
@@ -188,17 +188,7 @@ impl Raft {
             }
             PreCandidate(candidacy) => candidacy.election_deadline,
             Candidate(candidacy) => candidacy.election_deadline,
-            Leader(leader) => {
-                let result = leader.wake(server, context);
-                // A leader that has never reached its quorum in time must not be the first to try again.
-                let has_served = server.hard_state.commit_index >= leader.term_start;
-                if result.is_ok() || leader.hears_quorum(server, context.now()) || !has_served {
-                    return result;
-                }
-                let deadline = server.config.draw_deadline_after_quorum_loss(context.moment);
-                role.change_to(context, Follower(roles::Follower::without_leader(deadline)));
-                return Ok(());
-            }
+            Leader(leader) => return leader.wake(server, context),
         };
         if context.now() >= election_deadline && !role.waits_for_own_vote(server, context) {
             if let Some(leader) = role.known_leader(server) {
@@ -268,9 +258,9 @@ impl Raft {
         outbox.hold_promises();
         self.release_promises(context);
         if let Leader(leader) = &mut self.role
-            && let Err(StepDown) = leader.finish_step(&self.server, context)
+            && let Err(reason) = leader.finish_step(&self.server, context)
         {
-            self.role.step_down(&self.server, context);
+            self.role.step_down(&self.server, context, reason);
         }
         self.server.apply_committed(context);
     }

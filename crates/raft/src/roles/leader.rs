@@ -13,9 +13,17 @@ use crate::types::{Index, NodeId, Position, Round, Time};
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-/// The leader must become a follower. Its methods cannot change the role, because they borrow its
-/// state. They return this value instead, and `Raft::step` changes the role.
-pub(crate) struct StepDown;
+/// The reason why the leader must become a follower. Its methods cannot change the role, because they
+/// borrow its state. They return this value instead, and `Raft::step` changes the role.
+#[derive(Clone, Copy)]
+pub(crate) enum StepDown {
+    /// No quorum has answered for an election timeout.
+    QuorumLost,
+    /// The leader's disk has stalled, and its transfer of the leadership has ended.
+    DiskStalled,
+    /// The committed membership does not have the leader as a voter.
+    Removed,
+}
 
 /// State of a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -148,7 +156,7 @@ impl Leader {
         // Rule CQ.1: a leader that has not heard from a quorum for an election timeout steps down.
         if server.config.check_quorum && !heard_quorum {
             context.note(|| Note::QuorumLost { term: server.hard_state.current_term });
-            return Err(StepDown);
+            return Err(StepDown::QuorumLost);
         }
         Ok(())
     }

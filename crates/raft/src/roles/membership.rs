@@ -148,7 +148,7 @@ impl Leader {
             // count itself.
             context.note(|| Note::LeaderRemoved { term: server.hard_state.current_term });
             self.name_successor(server, context);
-            return Err(StepDown);
+            return Err(StepDown::Removed);
         }
         Ok(())
     }

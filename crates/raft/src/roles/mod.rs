@@ -109,8 +109,29 @@ impl RoleState {
         self.change_to(context, Self::Follower(Follower::without_leader(election_deadline)));
     }
 
-    /// Stops being a leader or a candidate, in the same term.
-    pub(crate) fn step_down(&mut self, server: &ServerState, context: &mut Context<'_>) {
+    /// Stops being the leader, in the same term.
+    pub(crate) fn step_down(
+        &mut self,
+        server: &ServerState,
+        context: &mut Context<'_>,
+        reason: StepDown,
+    ) {
+        // A leader that has never reached its quorum in time must not be the first to try again.
+        let commit_index = server.hard_state.commit_index;
+        let has_served = self.as_leader().is_some_and(|leader| commit_index >= leader.term_start);
+        let election_deadline = match reason {
+            StepDown::QuorumLost if has_served => {
+                server.config.draw_deadline_after_quorum_loss(context.moment)
+            }
+            StepDown::QuorumLost | StepDown::DiskStalled | StepDown::Removed => {
+                server.config.draw_election_deadline(context.moment)
+            }
+        };
+        self.change_to(context, Self::Follower(Follower::without_leader(election_deadline)));
+    }
+
+    /// Stops being a candidate, in the same term.
+    fn end_candidacy(&mut self, server: &ServerState, context: &mut Context<'_>) {
         let election_deadline = server.config.draw_election_deadline(context.moment);
         self.change_to(context, Self::Follower(Follower::without_leader(election_deadline)));
     }

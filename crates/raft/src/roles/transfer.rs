@@ -86,7 +86,7 @@ impl Leader {
         context.send(to, Message::TimeoutNow { term });
         if transfer.steps_down {
             context.note(|| Note::Resigned { term });
-            return Err(StepDown);
+            return Err(StepDown::DiskStalled);
         }
         Ok(())
     }
@@ -106,7 +106,9 @@ impl Leader {
         }
         if transfer.steps_down {
             context.note(|| Note::Resigned { term: server.hard_state.current_term });
-            return Err(StepDown);
+            // The transfer may have failed because the leader is cut off.
+            let has_quorum = self.hears_quorum(server, context.now());
+            return Err(if has_quorum { StepDown::DiskStalled } else { StepDown::QuorumLost });
         }
         let to = transfer.to;
         self.transfer = None;
@@ -185,7 +187,7 @@ impl RoleState {
             Self::Leader(leader) => leader.transfer_to_best_follower(server, context),
             Self::PreCandidate(_) | Self::Candidate(_) => {
                 context.note(|| Note::Resigned { term: server.hard_state.current_term });
-                self.step_down(server, context);
+                self.end_candidacy(server, context);
             }
             Self::Follower(_) => {}
         }
