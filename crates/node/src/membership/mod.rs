@@ -4,6 +4,7 @@ mod addresses;
 pub(crate) mod change_request;
 mod confirmation;
 pub(crate) mod leadership_transfers;
+pub(crate) mod obstacle;
 pub(crate) mod slow_apply;
 pub(crate) mod versions;
 

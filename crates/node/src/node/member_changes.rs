@@ -3,6 +3,7 @@
 use crate::membership::ChangeContext;
 use crate::membership::change_request::{ChangeRequest, ChangeStep, added};
 use crate::membership::leadership_transfers::Transfer;
+use crate::membership::obstacle::ChangeObstacle;
 use crate::node::Node;
 use crate::port::{Action, Answer, Report, RequestError, RequestToken};
 use crate::requests::refuse;
@@ -95,30 +96,41 @@ impl Node {
         if self.raft.role() != Role::Leader {
             return Err(ChangeRefusal::NotLeader { leader: self.raft.leader() });
         }
-        // A removal is known here only once it is applied, and a removed member must not be added
-        // again.
-        let at = self.raft.log_terms().membership_index();
-        let is_behind = self.applier.applied().index < at;
-        let was_removed = |id: NodeId| self.applier.members().is_removed(id);
-        // A new voter may need a snapshot, which a leader whose state differs does not send.
-        if is_behind
-            || self.has_differing_state()
-            || changes.iter().filter_map(added).any(was_removed)
-        {
-            return Err(ChangeRefusal::ChangeOpen { at });
-        }
-        if !self.applier.members().is_founded() && !self.has_founders_in_log() {
-            self.publish_founders(moment, actions);
-            return Err(ChangeRefusal::ChangeOpen { at });
-        }
-        if !forced && self.changes.confirmation.must_wait(moment.now, &self.raft, &changes) {
-            self.end_quiescence(moment, actions);
-            // Members of all releases repeat a change after this refusal.
-            return Err(ChangeRefusal::TermNotCommitted);
+        if let Some(obstacle) = self.find_obstacle(moment.now, &changes, forced) {
+            let refusal = obstacle.refusal(self.raft.log_terms().membership_index());
+            match obstacle {
+                ChangeObstacle::FoundersNotInLog => self.publish_founders(moment, actions),
+                ChangeObstacle::AwaitsAnswers => self.end_quiescence(moment, actions),
+                _ => {}
+            }
+            return Err(refusal);
         }
         self.changes.take_result();
         self.step(moment, Input::ChangeMembership { changes, forced }, actions);
         self.changes.take_result().unwrap_or(Err(ChangeRefusal::TermNotCommitted))
+    }
+
+    /// Returns the first reason why this leader must not begin the changes now.
+    fn find_obstacle(
+        &mut self,
+        now: Time,
+        changes: &[Change],
+        forced: bool,
+    ) -> Option<ChangeObstacle> {
+        let members = self.applier.members();
+        if self.applier.applied().index < self.raft.log_terms().membership_index() {
+            Some(ChangeObstacle::LastChangeNotApplied)
+        } else if self.has_differing_state() {
+            Some(ChangeObstacle::StateDiverged)
+        } else if changes.iter().filter_map(added).any(|id| members.is_removed(id)) {
+            Some(ChangeObstacle::AddsRemovedMember)
+        } else if !members.is_founded() && !self.has_founders_in_log() {
+            Some(ChangeObstacle::FoundersNotInLog)
+        } else if !forced && self.changes.confirmation.must_wait(now, &self.raft, changes) {
+            Some(ChangeObstacle::AwaitsAnswers)
+        } else {
+            None
+        }
     }
 
     /// Handles a change that another member requests.

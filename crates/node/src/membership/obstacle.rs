@@ -1,0 +1,32 @@
+//! The reasons why the node of a leader does not pass a change of members to the algorithm.
+
+use driftless_raft::{ChangeRefusal, Index};
+
+/// A reason that the algorithm cannot know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ChangeObstacle {
+    /// The leader has not applied the last change. It knows of a removal only once that is applied.
+    LastChangeNotApplied,
+    /// The leader's state has diverged, so it would not send the snapshot that a new voter may need.
+    StateDiverged,
+    /// The change adds a member that was removed.
+    AddsRemovedMember,
+    /// The log does not name the initial members yet.
+    FoundersNotInLog,
+    /// No quorum of the resulting voters has answered since the request (`confirmation.rs`).
+    AwaitsAnswers,
+}
+
+impl ChangeObstacle {
+    /// Returns the refusal for the requester. Released members cannot decode a new refusal, but they repeat a change
+    /// after these two. `last_change` is the index of the membership in effect.
+    pub(crate) fn refusal(self, last_change: Index) -> ChangeRefusal {
+        match self {
+            Self::LastChangeNotApplied
+            | Self::StateDiverged
+            | Self::AddsRemovedMember
+            | Self::FoundersNotInLog => ChangeRefusal::ChangeOpen { at: last_change },
+            Self::AwaitsAnswers => ChangeRefusal::TermNotCommitted,
+        }
+    }
+}
