@@ -20,7 +20,7 @@ mod migration;
 mod report;
 mod verdict;
 
-use internal::{MigrationCause, Program, Programs};
+use internal::{ProblemKind, Program, Programs};
 
 pub use facts::*;
 pub use judge::{Refusal, duration, judge, may_stop};

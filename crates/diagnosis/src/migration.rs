@@ -1,4 +1,4 @@
-//! The program at the address of each member during a migration from etcd or a rollback, and the causes that follow.
+//! The program at the address of each member during a migration from etcd or a rollback.
 
 use crate::StatusReport;
 use serde::{Deserialize, Serialize};
@@ -44,29 +44,5 @@ impl StatusPage {
     /// A page with these fields.
     pub fn new(report: StatusReport, programs: Programs) -> Self {
         Self { report, programs, removed: None }
-    }
-}
-
-/// The kinds of problem of a migration. Such a problem has [`Cause::Unknown`](crate::Cause::Unknown), and
-/// its [name](crate::internal::problem_name) is that of its kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum MigrationCause {
-    /// A member waits with the data of etcd.
-    Waiting,
-    /// A member runs etcd, which has no majority.
-    RunsEtcd,
-    /// A member runs Driftless, but a majority runs etcd.
-    BesideEtcd,
-}
-
-impl MigrationCause {
-    /// Its name in JSON and in metrics, and the anchor of its section in the [`MANUAL`](crate::MANUAL).
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Waiting => "waiting",
-            Self::RunsEtcd => "runs-etcd",
-            Self::BesideEtcd => "beside-etcd",
-        }
     }
 }

@@ -1,5 +1,7 @@
 //! The verdict, and the causes that it can name.
 
+pub(crate) mod kind;
+
 use serde::ser::SerializeStruct as _;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -133,21 +135,6 @@ impl Cause {
             Self::Unstable => "unstable",
             Self::OtherCluster => "other-cluster",
             Self::Unknown => "unknown",
-        }
-    }
-}
-
-impl Problem {
-    pub(crate) fn new(cause: Cause, member: Option<&str>, text: String, remedy: String) -> Self {
-        let link = format!("{MANUAL}#{}", cause.name());
-        Self { cause, member: member.map(str::to_owned), text, remedy, link }
-    }
-
-    /// The name of its kind in JSON and in metrics. [`Cause`] cannot grow, so the link names the later kinds.
-    pub(crate) fn name(&self) -> &str {
-        match (self.cause, self.link.split_once('#')) {
-            (Cause::Unknown, Some((_, anchor))) => anchor,
-            (cause, _) => cause.name(),
         }
     }
 }

@@ -18,7 +18,7 @@ mod upkeep;
 
 pub use quorum::{Refusal, may_stop};
 
-use crate::{Cause, Facts, Link, MANUAL, Member, Problem, Programs, State, Verdict};
+use crate::{Cause, Facts, Link, Member, Problem, ProblemKind, Programs, State, Verdict};
 
 /// Facts are exchanged each second, and pass through the leader. Older ones are not used.
 const FRESH_MS: u64 = 3_500;
@@ -64,9 +64,7 @@ struct Case<'a> {
 }
 
 struct Finding<'a> {
-    cause: Cause,
-    /// That of the cause, or of a kind that [`Cause`] does not have.
-    name: &'static str,
+    kind: ProblemKind,
     member: Option<&'a Member>,
     text: String,
     remedy: String,
@@ -85,20 +83,31 @@ impl Member {
 }
 
 impl<'a> Case<'a> {
-    fn add(&mut self, cause: Cause, member: Option<&'a Member>, text: String, remedy: &str) {
-        let (name, remedy) = (cause.name(), remedy.to_owned());
-        self.findings.push(Finding { cause, name, member, text, remedy });
+    fn add(
+        &mut self,
+        kind: impl Into<ProblemKind>,
+        member: Option<&'a Member>,
+        text: String,
+        remedy: &str,
+    ) {
+        self.findings.push(Finding { kind: kind.into(), member, text, remedy: remedy.to_owned() });
+    }
+
+    /// The kinds of problem that were found for the member.
+    fn kinds_of(&self, member: &Member) -> impl Iterator<Item = ProblemKind> {
+        let is_its = |it: &&Finding<'_>| it.member.is_some_and(|found| found.id == member.id);
+        self.findings.iter().filter(is_its).map(|it| it.kind)
     }
 
     /// Whether one of these causes was found for the member.
     fn has(&self, member: &Member, causes: &[Cause]) -> bool {
-        let is_its = |it: &&Finding<'_>| it.member.is_some_and(|found| found.id == member.id);
-        self.findings.iter().filter(is_its).any(|it| causes.contains(&it.cause))
+        self.kinds_of(member).any(|kind| kind.is_among(causes))
     }
 
     /// Whether it runs, on the side that is judged.
     fn runs(&self, member: &Member) -> bool {
-        !self.has(member, &[Cause::Down, Cause::Hung, Cause::OtherCluster, Cause::Unknown])
+        !self.has(member, &[Cause::Down, Cause::Hung])
+            && !self.kinds_of(member).any(ProblemKind::is_apart)
     }
 
     /// The members that run and have reported recently.
@@ -150,7 +159,7 @@ impl<'a> Case<'a> {
             };
             Some(committed.saturating_sub(facts.log.applied))
         });
-        let has_other_log = self.has(member, &[Cause::OtherCluster, Cause::Unknown]);
+        let has_other_log = self.kinds_of(member).any(ProblemKind::is_apart);
         (lag.filter(|_| !member.is_witness && !has_other_log), heard.min().filter(|_| !leads))
     }
 
@@ -163,7 +172,8 @@ impl<'a> Case<'a> {
         let unknown = list(unknown.map(Member::label));
         let unseen = self.unseen_majority();
         let outage = self.outage().filter(|_| unseen.is_none());
-        let has_absent = self.findings.iter().any(|it| it.cause <= Cause::CutOff)
+        let absences = [Cause::Differs, Cause::Down, Cause::Hung, Cause::CutOff];
+        let has_absent = self.findings.iter().any(|it| it.kind.is_among(&absences))
             || self.members.iter().any(|it| !self.runs(it));
         if !self.leader_known() && !has_absent {
             let text = "The members run, but have elected no leader.".to_owned();
@@ -188,12 +198,11 @@ impl<'a> Case<'a> {
             1 => format!("{cluster} survives the failure of 1{more} voter."),
             n => format!("{cluster} survives the failure of {n}{more} voters."),
         });
-        self.findings.sort_by_key(|finding| finding.cause);
-        let problem = |Finding { cause, name, member, text, remedy }: &Finding<'_>| Problem {
-            link: format!("{MANUAL}#{name}"),
-            ..Problem::new(*cause, member.map(Member::label), text.clone(), remedy.clone())
+        let problem = |Finding { kind, member, text, remedy }: &Finding<'_>| {
+            Problem::new(*kind, member.map(Member::label), text.clone(), remedy.clone())
         };
-        let problems = self.findings.iter().map(problem).collect();
+        let mut problems: Vec<_> = self.findings.iter().map(problem).collect();
+        problems.sort_by_key(|problem| problem.cause);
         Verdict { state, survives: survives as u32, summary, problems }
     }
 }

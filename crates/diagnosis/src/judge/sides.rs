@@ -2,8 +2,8 @@
 //!
 //! Such a member has one problem, which says what it runs. For the other rules it does not run.
 
-use super::{Case, Finding, majority};
-use crate::{Cause, Facts, Member, MigrationCause, Program};
+use super::{Case, majority};
+use crate::{Cause, Facts, Member, ProblemKind, Program};
 
 /// Whether these are the facts of a member that waits. Release 0.1.3 does not report its program.
 fn is_waiting(facts: &Facts) -> bool {
@@ -49,24 +49,24 @@ impl Case<'_> {
             let (kind, text, remedy) = match self.program(member) {
                 _ if self.is_needed(member) => continue,
                 Some(Program::Waiting) if is_etcd => (
-                    MigrationCause::Waiting,
+                    ProblemKind::Waiting,
                     "is migrated, and waits until a majority is. It does not vote meanwhile",
                     "Its server log says what it waits for. If it names no obstacle, migrate the next \
                      member.",
                 ),
                 Some(Program::Waiting) => (
-                    MigrationCause::Waiting,
+                    ProblemKind::Waiting,
                     "is migrated, but still waits with the data of etcd",
                     "Its server log says what it waits for.",
                 ),
                 Some(Program::Etcd) if !is_etcd => (
-                    MigrationCause::RunsEtcd,
+                    ProblemKind::RunsEtcd,
                     "runs etcd: it is not migrated yet, or was handed back",
                     "To migrate it, start Driftless there. To roll back instead, run `driftless \
                      hand-back DIR` on the members that run Driftless, one at a time.",
                 ),
                 Some(Program::Driftless) if is_etcd => (
-                    MigrationCause::BesideEtcd,
+                    ProblemKind::BesideEtcd,
                     "runs Driftless, but a majority of the voters runs etcd",
                     "To roll it back, stop it, run `driftless hand-back DIR`, and start etcd there.",
                 ),
@@ -81,18 +81,12 @@ impl Case<'_> {
                 }
                 _ => continue,
             };
-            self.findings.push(Finding {
-                cause: Cause::Unknown,
-                name: kind.name(),
-                member: Some(member),
-                text: format!("{} {text}.", member.label()),
-                remedy: remedy.to_owned(),
-            });
+            self.add(kind, Some(member), format!("{} {text}.", member.label()), remedy);
         }
     }
 
     fn has_sides(&self) -> bool {
-        self.findings.iter().any(|it| it.cause == Cause::Unknown)
+        self.findings.iter().any(|it| it.kind.is_migration())
     }
 
     /// How the voters are divided, for a cluster in which neither side has a majority.

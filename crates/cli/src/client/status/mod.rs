@@ -14,8 +14,8 @@ use crate::output::{join_lines, notify, print_json};
 use answer::{Answer, Reported};
 use clap::Args;
 use driftless_api as pb;
-use driftless_diagnosis::internal::judge_with;
-use driftless_diagnosis::{Cause, Contact, Member, Problem, State, Verdict};
+use driftless_diagnosis::internal::{ProblemKind, judge_with};
+use driftless_diagnosis::{Contact, Member, Problem, State, Verdict};
 use load::Load;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -109,7 +109,7 @@ fn role(member_id: u64, status: &pb::StatusResponse) -> &'static str {
 fn apart<'a>(answer: &Answer, verdict: &'a Verdict) -> Option<&'a Problem> {
     let name = if answer.member.name.is_empty() { answer.id() } else { answer.member.name.clone() };
     let mut own = verdict.problems.iter().filter(|it| it.member.as_ref() == Some(&name));
-    own.find(|it| matches!(it.cause, Cause::Unknown | Cause::OtherCluster))
+    own.find(|it| ProblemKind::of(it).is_apart())
 }
 
 fn errors(answers: &[Answer], verdict: &Verdict) -> Option<String> {
