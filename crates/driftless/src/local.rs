@@ -1,6 +1,6 @@
 //! A cluster in memory, within one process: for the tests of applications.
 
-use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
+use crate::assembly::{Assembled, Assembly};
 use crate::cluster_id::GROUP;
 use crate::error::{NodeFailure, StartError};
 use crate::handle::Handle;
@@ -9,6 +9,7 @@ use crate::storage::Snapshots;
 use crate::storage::log_worker::LogWorker;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
+use driftless_node::internal::MemberOptions;
 use driftless_node::log::Identity;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::StateMachine;
@@ -216,7 +217,7 @@ impl<M: StateMachine> LocalCluster<M> {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         assert!(member.running().is_none(), "member {id} runs already");
         member.identity.boots += 1;
-        let mut options = (self.options.lock())(id);
+        let mut options = MemberOptions::from((self.options.lock())(id));
         options.raft.id = id;
         for id in ids {
             options.addresses.entry(id).or_insert_with(|| ADDRESS.to_owned());
@@ -228,7 +229,7 @@ impl<M: StateMachine> LocalCluster<M> {
         };
         let command_bytes_max = options.command_bytes_max;
         machine.enable_checks();
-        let node = assembly.node(options, stored, &mut machine, COMPARE_EVERY)?;
+        let node = assembly.node(options, stored, &mut machine)?;
         let inbox = assembly.inbox.clone();
         let snapshots = Snapshots::open(member.snapshots.clone()).map_err(StartError::System)?;
         let name = format!("snapshots-{id}");

@@ -2,6 +2,7 @@
 
 use crate::files::GroupDisk;
 use crate::panics::catch_panic;
+use driftless_node::internal::enable_comparisons;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::{Durable, RestoreError, Snapshot, StateMachine};
 use driftless_node::raft::Moment;
@@ -35,7 +36,7 @@ pub trait Machine: Send {
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError>;
 
     /// Tells a new node about the state machine, and returns its reader.
-    fn introduce(&mut self, node: &mut Node, compare_every_us: u64) -> Box<dyn Any + Send>;
+    fn introduce(&mut self, node: &mut Node) -> Box<dyn Any + Send>;
 
     /// See [`Node::observe_machine`].
     fn observe(&self, node: &mut Node, actions: &mut Vec<Action>);
@@ -84,10 +85,10 @@ impl<M: StateMachine> Machine for Erased<M> {
         self.machine.restore(snapshot)
     }
 
-    fn introduce(&mut self, node: &mut Node, compare_every_us: u64) -> Box<dyn Any + Send> {
+    fn introduce(&mut self, node: &mut Node) -> Box<dyn Any + Send> {
         node.set_machine_version(self.machine.newest_version());
         node.set_frees_space(|command| catch_panic(|| M::frees_space(command)).unwrap_or(false));
-        node.compare_states(&mut self.machine, compare_every_us);
+        enable_comparisons(node, &mut self.machine);
         Box::new(self.machine.reader())
     }
 

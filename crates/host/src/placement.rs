@@ -13,10 +13,11 @@ use crate::panics::catch_panic;
 use crate::port::HostAction;
 use crate::report::{MemberReport, MemberState};
 use crate::shared::Shared;
+use driftless_node::Node;
+use driftless_node::internal::{MemberOptions, new_node};
 use driftless_node::log::{Identity, KnownCluster, Recovered};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{GroupId, HardState, LogTerms, Membership, NodeId};
-use driftless_node::{Node, NodeOptions};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The members that a host has data of, or is about to start.
@@ -127,7 +128,7 @@ impl Placements {
         let placement = self.current(group).expect("a member is placed before it starts");
         let mut node = self.create_node(group, placement, durable, shared)?;
         catch_panic(|| {
-            let reader = machine.introduce(&mut node, shared.settings.compare_every_us);
+            let reader = machine.introduce(&mut node);
             let member = Member::new(group, placement.slot, node, machine, &self.files);
             shared.actions.push(HostAction::Started(group, reader));
             member
@@ -265,7 +266,7 @@ impl Placements {
             ..self.identity.clone()
         };
         let options = node_options(member, &record, shared);
-        Node::new(options, identity, recovered, peers, durable, shared.moment())
+        new_node(options, identity, recovered, peers, durable, shared.moment())
             .map_err(|error| error.to_string())
     }
 }
@@ -282,7 +283,7 @@ fn empty_log(group: GroupId, membership: Membership) -> Recovered {
     }
 }
 
-fn node_options(member: NodeId, record: &GroupRecord, shared: &Shared) -> NodeOptions {
+fn node_options(member: NodeId, record: &GroupRecord, shared: &Shared) -> MemberOptions {
     let mut options = shared.settings.options.clone();
     options.raft.id = member;
     // The hosts exchange the frequent heartbeats. Those of a thousand active groups would occupy a core.

@@ -7,11 +7,11 @@ use crate::log::{LogReport, LogTask};
 use crate::machine::Machine;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
+use driftless_node::internal::MemberOptions;
 use driftless_node::machine::Snapshot;
 use driftless_node::raft::{GroupId, Index, NodeId, Position};
 use driftless_node::{
-    Action, ClientRequest, Frame, LeaderReply, LinkId, NodeOptions, ReplyTo, SnapshotPort,
-    StopReason,
+    Action, ClientRequest, Frame, LeaderReply, LinkId, ReplyTo, SnapshotPort, StopReason,
 };
 use std::any::Any;
 use std::sync::Arc;
@@ -26,11 +26,9 @@ type Throttle = dyn Fn(Box<dyn Snapshot>) -> Box<dyn Snapshot> + Send + Sync;
 pub struct Settings {
     /// The options of the directory's node, from which those of the other nodes follow. The limits of
     /// the memory are those of all groups together.
-    pub options: NodeOptions,
+    pub options: MemberOptions,
     /// Creates the state machines.
     pub factory: Factory,
-    /// The time from a command to the next comparison of its group, at least.
-    pub compare_every_us: u64,
     /// The address for clients; empty if there is none.
     pub client_address: String,
     /// Whether the host asks the others to add it.

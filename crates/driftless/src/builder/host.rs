@@ -49,7 +49,6 @@ impl Builder<Groups> {
         let (host, runner) = assemble(HostParts {
             groups: self.machine,
             options: self.options,
-            compare_every: self.compare_every,
             is_joining,
             storage,
             counters,

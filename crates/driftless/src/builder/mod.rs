@@ -8,7 +8,7 @@ mod start_from;
 use crate::admin::marks::Mark;
 use crate::admin::service::MemberService;
 use crate::admin::{AdminThread, marks};
-use crate::assembly::{Assembled, Assembly, COMPARE_EVERY};
+use crate::assembly::{Assembled, Assembly};
 use crate::cluster_id::ClusterId;
 use crate::consensus::report_logger::{Hints, ReportLogger};
 use crate::error::StartError;
@@ -24,14 +24,14 @@ use crate::storage::snapshot_thread::SnapshotThread;
 use crate::storage::{self, InitialState, Storage, owner_of};
 use crate::typed::options::ClientPort;
 use crate::typed::port::{BoundPort, PortPlan};
+use driftless_node::internal::MemberOptions;
 use driftless_node::log::{OpenError, Options as LogOptions, Owner};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
-use driftless_node::{NodeOptions, Report, Status, check_log_options};
+use driftless_node::{Report, Status, check_log_options};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::runtime;
 
 /// Configures and starts a member that has a data directory and a port for its peers.
@@ -76,24 +76,20 @@ use tokio::runtime;
 /// member.stop().await;
 /// # Ok(()) }
 /// ```
-#[expect(clippy::struct_excessive_bools, reason = "the options are independent")]
 pub struct Builder<M> {
     pub(crate) node_id: NodeId,
     pub(crate) cluster_id: ClusterId,
     pub(crate) directory: PathBuf,
     pub(crate) machine: M,
     pub(crate) members: BTreeMap<NodeId, String>,
-    unassigned: Vec<String>,
-    is_closed: bool,
     listen: Option<String>,
-    pub(crate) options: NodeOptions,
+    pub(crate) options: MemberOptions,
     /// The calls of setters so far, which `options` includes.
     setters: Vec<options::Setter>,
     /// Whether the heartbeat interval was set, and does not follow the election timeout.
     pub(crate) has_heartbeat_interval: bool,
     log_options: Option<LogOptions>,
     pub(crate) origin: Origin,
-    compare_every: Duration,
     hints: Option<Hints>,
     http: Option<HttpHandler>,
     reuses_port: bool,
@@ -135,15 +131,12 @@ impl<M> Builder<M> {
             directory: directory.into(),
             machine,
             members: BTreeMap::new(),
-            unassigned: Vec::new(),
-            is_closed: false,
             listen: None,
-            options: NodeOptions::new(node_id),
+            options: MemberOptions::new(node_id),
             setters: Vec::new(),
             has_heartbeat_interval: false,
             log_options: None,
             origin: Origin::Bootstrap,
-            compare_every: COMPARE_EVERY,
             hints: None,
             http: None,
             reuses_port: false,
@@ -185,23 +178,6 @@ impl<M> Builder<M> {
         self
     }
 
-    /// Adds addresses of peers whose IDs are not known. A member with data tries them for every peer,
-    /// if its own address has changed.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn unassigned_addresses(mut self, addresses: Vec<String>) -> Self {
-        self.unassigned = addresses;
-        self
-    }
-
-    /// Only members can add members: see [`Node::close_cluster`](driftless_node::Node::close_cluster).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn closed_cluster(mut self) -> Self {
-        self.is_closed = true;
-        self
-    }
-
     /// Listens for peers at this address (`host:port`, or several separated by commas) instead of
     /// the member's own address.
     #[must_use]
@@ -237,16 +213,6 @@ impl<M> Builder<M> {
     #[must_use]
     pub fn log_options(mut self, options: LogOptions) -> Self {
         self.log_options = Some(options);
-        self
-    }
-
-    /// Sets the time between two comparisons of the members' states, five minutes by default: see
-    /// [`StateMachine::state_to_compare`]. The time grows if comparisons would otherwise take more
-    /// than 0.5% of a core. With [`Duration::MAX`], the member asks for a comparison only at its
-    /// start.
-    #[must_use]
-    pub fn compare_every(mut self, interval: Duration) -> Self {
-        self.compare_every = interval;
         self
     }
 
@@ -432,12 +398,7 @@ impl<M: StateMachine> Builder<M> {
 
         let is_joining = self.continue_join()?;
         let stored = (identity, recovered, known_peers);
-        let mut node =
-            assembly.node(self.options, stored, &mut self.machine, self.compare_every)?;
-        node.set_unassigned_addresses(&self.unassigned);
-        if self.is_closed {
-            node.close_cluster();
-        }
+        let mut node = assembly.node(self.options, stored, &mut self.machine)?;
         if is_joining {
             node.add_itself();
         }

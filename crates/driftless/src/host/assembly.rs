@@ -22,12 +22,11 @@ use crate::storage::disk::RealDisk;
 use crate::storage::snapshot_thread::{CancelOnDrop, ThrottledSnapshot};
 use crate::typed::port::{BoundPort, PortThread};
 use driftless_host::internal::{Files, HostCore, LogPort, Settings, Stored};
-use driftless_node::NodeOptions;
+use driftless_node::internal::MemberOptions;
 use driftless_node::raft::Moment;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -39,8 +38,7 @@ const BUSY_GROUPS_MIN: usize = 32;
 /// The settings, the data and the ports of a host, as its builder has prepared them.
 pub(crate) struct HostParts {
     pub(crate) groups: Groups,
-    pub(crate) options: NodeOptions,
-    pub(crate) compare_every: Duration,
+    pub(crate) options: MemberOptions,
     /// Whether the host must ask the other hosts to add it.
     pub(crate) is_joining: bool,
     pub(crate) storage: HostStorage,
@@ -205,7 +203,6 @@ impl HostParts {
                 }
                 Some(machine)
             }),
-            compare_every_us: self.compare_every.as_micros().try_into().unwrap_or(u64::MAX),
             client_address: self.advertised_client_address().unwrap_or_default(),
             adds_itself: self.is_joining,
             waking_max: WAKING_MAX,

@@ -7,7 +7,6 @@ use super::groups::Groups;
 use super::handle::Host;
 use super::pool::Pool;
 use super::thread_tracker::ThreadTracker;
-use crate::assembly::COMPARE_EVERY;
 use crate::cluster_id::ClusterId;
 use crate::error::StartError;
 use crate::inbox::ApplicationMessage;
@@ -86,8 +85,7 @@ impl LocalHosts {
         let network = HostNetwork::Local(self.network.clone());
         let parts = HostParts {
             groups,
-            options,
-            compare_every: COMPARE_EVERY,
+            options: options.into(),
             is_joining,
             storage,
             counters: Arc::default(),

@@ -33,7 +33,7 @@ use crate::port::{HostAction, HostEvent, Settings};
 use crate::schedule::Schedule;
 use crate::shared::{OWN_TOKENS, Requester, Shared};
 use arrivals::{Arrival, Arrivals};
-use driftless_node::internal::{Memory, SharedNode};
+use driftless_node::internal::{Memory, SharedNode, new_node};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{GroupId, Index, Moment, Time};
 use driftless_node::{Event, Node, RequestToken, StartError};
@@ -107,13 +107,18 @@ impl HostCore {
     ) -> Result<Self, StartError> {
         // With `Builder::replace_lost_disk`, the operator confirms that the old disk is gone.
         settings.options.readmit_lost_disks = true;
+        // These two options apply only to the member of a single group.
+        settings.options.is_cluster_closed = false;
+        settings.options.unassigned_addresses.clear();
         let mut options = settings.options.clone();
         // There is only one directory, so its heartbeats cost little.
         options.raft.quiesce_after_us = None;
+        // The hosts do not compare their copies of the directory periodically.
+        options.compare_every_us = u64::MAX;
         let missing = StartError::Machine("the log has no directory of groups");
         let StoredMember { recovered, peers } = members.remove(&Slot::DIRECTORY).ok_or(missing)?;
         let durable = Durable::default();
-        let mut node = Node::new(options, identity.clone(), recovered, peers, &durable, moment)?;
+        let mut node = new_node(options, identity.clone(), recovered, peers, &durable, moment)?;
         node.record_commits();
         if settings.adds_itself {
             node.add_itself();
@@ -121,8 +126,7 @@ impl HostCore {
 
         let shared = Shared::new(settings, moment);
         let mut machine = erased(shared.directory.clone());
-        // The hosts do not compare their copies of the directory periodically.
-        machine.introduce(&mut node, u64::MAX);
+        machine.introduce(&mut node);
         let member = Member::new(DIRECTORY, Slot::DIRECTORY, node, machine, &files);
         let waking_timeout_us = WAKING_TIMEOUTS * shared.election_timeout_us();
         let schedule = Schedule::new(shared.settings.waking_max, waking_timeout_us);

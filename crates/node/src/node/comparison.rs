@@ -8,6 +8,11 @@ use driftless_codec::{EntryKind, Version};
 use driftless_machine::StateMachine;
 use driftless_raft::{Index, Moment, NodeId, Role, Time};
 
+/// Calls [`Node::compare_states`] with the interval in the options of `node`.
+pub fn enable_comparisons(node: &mut Node, machine: &mut impl StateMachine) {
+    node.compare_states(machine, node.options.compare_every_us);
+}
+
 impl Node {
     /// Lets this member take part in comparisons, if its state machine offers them. It asks for one
     /// at its start, and `interval_us` after each. To be called before the first event. Afterwards,

@@ -3,7 +3,7 @@
 mod apply;
 mod bootstrap;
 mod clients;
-mod comparison;
+pub(crate) mod comparison;
 mod effects;
 mod elections;
 mod eligibility;
@@ -39,8 +39,8 @@ use crate::node::steps::Steps;
 use crate::peers::Peers;
 use crate::peers::dialling::MembershipView;
 use crate::port::{
-    Action, Answer, Event, LogJob, Members, NodeOptions, RequestError, Status, StopReason,
-    VersionStatus,
+    Action, Answer, Event, LogJob, MemberOptions, Members, NodeOptions, RequestError, Status,
+    StopReason, VersionStatus,
 };
 use crate::replication::Replication;
 use crate::requests::{Requests, refuse, refuse_all};
@@ -65,7 +65,7 @@ pub use crate::port::StartError;
 /// Runs one member of one group. It is deterministic: its state depends only on the events.
 #[derive(Debug)]
 pub struct Node {
-    options: NodeOptions,
+    options: MemberOptions,
     raft: Raft,
     steps: Steps,
     lifecycle: Lifecycle,
@@ -89,7 +89,7 @@ pub struct Node {
     sharing: Sharing,
 }
 
-impl NodeOptions {
+impl MemberOptions {
     /// How many entries are kept for followers that answer: derived from `retained_entries`, so
     /// that one option determines the size of the log.
     fn catch_up_entries_max(&self) -> u64 {
@@ -105,6 +105,17 @@ impl Node {
     /// identities that the log remembers. Call [`Node::flush`] immediately afterwards.
     pub fn new(
         options: NodeOptions,
+        identity: Identity,
+        recovered: Recovered,
+        known_peers: BTreeMap<NodeId, KnownPeer>,
+        machine: &Durable,
+        moment: Moment,
+    ) -> Result<Self, StartError> {
+        Self::with_options(options.into(), identity, recovered, known_peers, machine, moment)
+    }
+
+    pub(crate) fn with_options(
+        options: MemberOptions,
         identity: Identity,
         recovered: Recovered,
         known_peers: BTreeMap<NodeId, KnownPeer>,
@@ -158,7 +169,8 @@ impl Node {
         let nonce = moment.random.rotate_left(16);
         let committed_at_start = hard_state.commit_index;
         let setup = Setup { promise_us: options.raft.promise_us(), zone: options.raft.zone };
-        let peers = Peers::new(identity, nonce, setup, group, known_peers);
+        let mut peers = Peers::new(identity, nonce, setup, group, known_peers);
+        peers.set_unassigned_addresses(&options.unassigned_addresses);
         let replacement = replacement.then_some(incarnation);
         let restored = Restored { hard_state, trail: log_terms, replacement };
         let mut config = options.raft.clone();
@@ -169,7 +181,7 @@ impl Node {
         let mut raft = Raft::new(config, restored, moment).map_err(StartError::Restart)?;
         raft.restore_lease_promise(lease_promise_us, moment.now);
         driftless_raft::internal::allow_for_retransmissions(&mut raft);
-        Ok(Self {
+        let mut node = Self {
             steps: Steps::new(),
             lifecycle: Lifecycle::default(),
             peers,
@@ -190,7 +202,11 @@ impl Node {
             sharing: Sharing::Alone,
             options,
             raft,
-        })
+        };
+        if node.options.is_cluster_closed {
+            node.close_cluster();
+        }
+        Ok(node)
     }
 
     /// Sets addresses at which any peer may be found if this member has moved. The handshake shows

@@ -13,10 +13,11 @@ use crate::random::Random;
 use crate::report::Situation;
 use crate::workload::Workload;
 use crate::workloads::Workloads;
+use driftless_node::internal::MemberOptions;
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Config, LogTerms, Membership, NodeId, Promotion};
-use driftless_node::{NodeOptions, StartError, StartMode};
+use driftless_node::{StartError, StartMode};
 use std::io;
 
 const CLUSTER_ID: u64 = 0x0064_7269_6674;
@@ -120,11 +121,12 @@ impl<M: StateMachine> Cluster<'_, M> {
         &mut self,
         start: &mut Start,
         opened: &mut Opened<D>,
-    ) -> Result<NodeOptions, StartFailure> {
+    ) -> Result<MemberOptions, StartFailure> {
         let id = start.process.member;
         let Opened { log, identity, groups } = opened;
         let mut options = options(id, &self.plan);
         options.apply_bytes_max = self.apply_bytes_max.unwrap_or(options.apply_bytes_max);
+        options.compare_every_us = self.comparison_interval_us.unwrap_or(options.compare_every_us);
         // Half of the witnesses learn from their peers that they are witnesses.
         options.witness = self.witnesses.contains(&id) && id.0.is_multiple_of(2);
         let member = self.member(id);
@@ -266,8 +268,8 @@ fn draw_different_leases(raft: &mut Config, random: &mut Random) -> bool {
     true
 }
 
-fn options(id: NodeId, plan: &Plan) -> NodeOptions {
-    NodeOptions {
+fn options(id: NodeId, plan: &Plan) -> MemberOptions {
+    MemberOptions {
         raft: Config {
             election_timeout_us: plan.election_timeout_us,
             election_jitter_us: plan.election_timeout_us,
@@ -295,6 +297,6 @@ fn options(id: NodeId, plan: &Plan) -> NodeOptions {
         snapshot_every_entries: plan.snapshot_every_entries,
         retained_entries: plan.retained_entries,
         snapshot_chunk_bytes: plan.snapshot_chunk_bytes,
-        ..NodeOptions::new(id)
+        ..MemberOptions::new(id)
     }
 }

@@ -5,8 +5,9 @@ use crate::connections::Direction;
 use crate::port::Settings;
 use crate::shared::Shared;
 use driftless_node::codec::internal::HostHeartbeat;
+use driftless_node::internal::MemberOptions;
 use driftless_node::raft::{GroupId, Moment, NodeId, Time};
-use driftless_node::{Event, LinkId, NodeOptions};
+use driftless_node::{Event, LinkId};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -23,12 +24,12 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let mut options = NodeOptions::new(NodeId(1));
+        let mut options = MemberOptions::new(NodeId(1));
         options.raft.election_timeout_us = 3_200;
+        options.compare_every_us = u64::MAX;
         let settings = Settings {
             options,
             factory: Arc::new(|_, _| None),
-            compare_every_us: u64::MAX,
             client_address: String::new(),
             adds_itself: false,
             waking_max: 1,

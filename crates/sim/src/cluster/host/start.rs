@@ -27,7 +27,8 @@ impl<M: StateMachine> Cluster<'_, M> {
         let id = start.process.member;
         let files = Files::open(self.members[&id].disk.clone()).map_err(OpenError::Io)?;
         let mut opened = self.open_log(id, files.for_log())?;
-        let options = self.recover(start, &mut opened)?;
+        let mut options = self.recover(start, &mut opened)?;
+        options.compare_every_us = COMPARE_EVERY_US;
         match self.hosted.check_recovered(id, &opened.groups) {
             Err(Breach(_, why)) if self.members[&id].is_damaged() => {
                 return Err(StartFailure::NeedsDisk(why));
@@ -41,7 +42,6 @@ impl<M: StateMachine> Cluster<'_, M> {
         let settings = Settings {
             options,
             factory: Arc::new(move |_, _| prepared.lock().ok()?.take().map(erased)),
-            compare_every_us: COMPARE_EVERY_US,
             client_address: id.0.to_string(),
             adds_itself: self.members[&id].join.is_some(),
             waking_max: host_settings.waking_max,

@@ -6,10 +6,11 @@ use crate::cluster::single::{GROUP, SingleMember};
 use crate::cluster::start::{Start, StartFailure};
 use crate::property::{Breach, Property};
 use crate::workload::Workload;
+use driftless_node::SnapshotPort;
+use driftless_node::internal::{enable_comparisons, new_node};
 use driftless_node::log::{OpenError, Opened, SnapshotStore};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::Index;
-use driftless_node::{Node, SnapshotPort};
 use std::collections::VecDeque;
 
 impl<M: StateMachine> Cluster<'_, M> {
@@ -36,7 +37,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let known = log.known_peers().clone();
         let now = self.now;
         let moment = self.member(id).moment(now);
-        let mut node = Node::new(options, identity, recovered, known, &durable, moment)
+        let mut node = new_node(options, identity, recovered, known, &durable, moment)
             .map_err(|error| self.node_failure(id, &error))?;
         node.set_machine_version(machine.newest_version());
         node.set_frees_space(M::frees_space);
@@ -47,8 +48,8 @@ impl<M: StateMachine> Cluster<'_, M> {
         if let Some(command) = machine.initial_command() {
             self.invariants.command_requested(&command);
         }
-        if let Some(interval_us) = self.comparison_interval_us {
-            node.compare_states(&mut machine, interval_us);
+        if self.comparison_interval_us.is_some() {
+            enable_comparisons(&mut node, &mut machine);
         }
         if self.is_observed() {
             node.record_notes();
