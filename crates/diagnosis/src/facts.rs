@@ -91,7 +91,7 @@ pub enum Service {
     Writes,
     /// Logins with a password.
     Logins,
-    /// The events of watches. They fail if they arrive seconds late.
+    /// The events of watches, if they arrive seconds late. Only members of 0.1.5 or earlier report this.
     Watches,
     /// One that a later version knows.
     #[serde(other)]

@@ -12,19 +12,6 @@ pub fn check_unread<F: RequestFields>(connection: &mut Connection<F>) -> Vec<(St
     connection.check_unread()
 }
 
-/// See `Connection::note_wait_for_peer`.
-pub fn note_wait_for_peer<F: RequestFields>(connection: &mut Connection<F>) {
-    connection.note_wait_for_peer();
-}
-
-/// See `Connection::take_wait_for_peer`.
-pub fn take_wait_for_peer<F: RequestFields>(
-    connection: &mut Connection<F>,
-    key: StreamKey,
-) -> bool {
-    connection.take_wait_for_peer(key)
-}
-
 /// See `WindowBudget::is_unused`.
 pub fn is_unused(budget: &WindowBudget) -> bool {
     budget.is_unused()

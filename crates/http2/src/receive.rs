@@ -227,7 +227,6 @@ impl<F: RequestFields> Connection<F> {
             is_queued: false,
             is_stalled: false,
             checks_without_progress: 0,
-            has_waited_for_peer: false,
         });
         self.update_streams_peak();
         Ok(Some(Event::Request { key, head, is_ended }))
@@ -293,9 +292,6 @@ impl<F: RequestFields> Connection<F> {
             if increment == 0 {
                 return fail(ErrorCode::ProtocolError, "WINDOW_UPDATE with an increment of 0");
             }
-            if self.send_window.available() == 0 {
-                self.note_wait_for_peer();
-            }
             return match self.send_window.add(i64::from(increment)) {
                 Ok(()) => Ok(None),
                 Err(_) => fail(ErrorCode::FlowControlError, "the connection's window is too large"),
@@ -307,8 +303,6 @@ impl<F: RequestFields> Connection<F> {
             return self.stream_error(key, ErrorCode::ProtocolError, now);
         }
         let Some(stream) = self.streams.get_mut(key) else { return Ok(None) };
-        stream.has_waited_for_peer |=
-            stream.send_window.available() == 0 && !stream.pending.is_empty();
         if stream.send_window.add(i64::from(increment)).is_err() {
             return self.stream_error(key, ErrorCode::FlowControlError, now);
         }

@@ -147,20 +147,6 @@ impl<F: RequestFields> Connection<F> {
         unread
     }
 
-    /// The peer accepts data again, after the window of the connection or its socket was full.
-    pub(crate) fn note_wait_for_peer(&mut self) {
-        for key in &self.queue {
-            if let Some(stream) = self.streams.get_mut(*key) {
-                stream.has_waited_for_peer = true;
-            }
-        }
-    }
-
-    /// Whether a wait of this stream for the peer has ended since the last call.
-    pub(crate) fn take_wait_for_peer(&mut self, key: StreamKey) -> bool {
-        self.streams.get_mut(key).is_some_and(|it| std::mem::take(&mut it.has_waited_for_peer))
-    }
-
     /// Queues a stream that has pending data and an open window.
     pub(crate) fn queue_if_sendable(&mut self, key: StreamKey) {
         let Some(stream) = self.streams.get_mut(key) else { return };

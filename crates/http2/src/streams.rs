@@ -34,8 +34,6 @@ pub(crate) struct Stream {
     pub(crate) is_stalled: bool,
     /// The number of calls of `Connection::check_unread` since the peer has last accepted data.
     pub(crate) checks_without_progress: u8,
-    /// Whether pending data has waited for the peer, and not only for its turn.
-    pub(crate) has_waited_for_peer: bool,
 }
 
 /// How a response ends.

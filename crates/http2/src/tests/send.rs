@@ -271,27 +271,17 @@ fn a_client_that_shuts_down_still_gets_its_responses() {
 }
 
 #[test]
-fn a_stream_knows_whether_it_has_waited_for_the_peer_or_only_for_its_turn() {
+fn a_stream_counts_the_checks_since_the_peer_has_accepted_data() {
     let limits = Limits { streams_max: 10, header_bytes_max: 1000 };
     for (window, bytes, reopened) in [(1000, 2000, 1), (1 << 20, 70_000, 0)] {
         let mut client = Client::with(limits, &[(setting::INITIAL_WINDOW_SIZE, window)]);
         client.call(1).deliver();
         client.connection.respond(0, message(bytes));
         client.frames();
-        assert!(!client.connection.take_wait_for_peer(0));
         let checks = [(); 3].map(|()| client.connection.check_unread());
         assert_eq!(checks, [[(0, 0)], [(0, 1)], [(0, 2)]]);
         client.send(kind::WINDOW_UPDATE, 0, reopened, &1_u32.to_be_bytes()).deliver();
         client.frames();
         assert_eq!(client.connection.check_unread(), [(0, 0)], "one byte is progress");
-        assert!(client.connection.take_wait_for_peer(0));
-        assert!(!client.connection.take_wait_for_peer(0));
     }
-    let mut client = Client::with(limits, &[(setting::INITIAL_WINDOW_SIZE, 1 << 20)]);
-    client.send(kind::WINDOW_UPDATE, 0, 0, &(1_u32 << 20).to_be_bytes()).call(1).deliver();
-    client.connection.respond(0, message(500_000));
-    for stream in [0, 1] {
-        client.send(kind::WINDOW_UPDATE, 0, stream, &1_u32.to_be_bytes()).deliver();
-    }
-    assert!(!client.connection.is_writable(0) && !client.connection.take_wait_for_peer(0));
 }

@@ -21,6 +21,7 @@ use exchange::Others;
 use history::History;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::{MissedTickBehavior, interval};
@@ -87,7 +88,8 @@ impl<B: Backend> Diagnosis<B> {
             seconds.tick().await;
             let sample = self.sample(core_wait.take());
             self.window.lock().add(sample);
-            self.member.metrics().outcomes.set_late_revision(self.window.lock().late_revision());
+            let late_revision = self.window.lock().late_revision();
+            self.member.metrics().late_revision.store(late_revision, Relaxed);
             if second > 0 && second % WINDOW_S == 0 {
                 let all = self.all_facts();
                 self.history.lock().add(now_ms(), all.values());

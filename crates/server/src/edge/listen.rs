@@ -181,7 +181,6 @@ async fn serve_http1<B: Backend>(
     // `hyper` would wait for ever.
     stream.get_ref().set_write_timeout(limits.write_timeout);
     let (output, droppable_for) = (stream.get_mut().follow_output(), DroppableFor::default());
-    let services = services.with_backpressure(Arc::clone(&output.backpressure));
     let mut connection = http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(limits.first_word.max(HTTP1_PAUSE_MAX))

@@ -1,7 +1,6 @@
 //! The sockets of clients: TCP and Unix.
 
 use super::memory::INPUT_FACTOR;
-use crate::service::Backpressure;
 use crate::service::auth::Account;
 use crate::system;
 use driftless_tls::Tls;
@@ -87,7 +86,6 @@ pub(crate) struct Socket {
 pub(super) struct OutputProgress {
     /// 0 unless a write is blocked. Otherwise 1 more than the checks since then.
     blocked: AtomicU8,
-    pub(super) backpressure: Arc<Backpressure>,
 }
 
 impl OutputProgress {
@@ -100,8 +98,8 @@ impl OutputProgress {
     pub(super) fn note_write(&self, is_blocked: bool) {
         if is_blocked {
             self.blocked.fetch_max(1, Relaxed);
-        } else if self.blocked.swap(0, Relaxed) > 0 {
-            self.backpressure.note();
+        } else {
+            self.blocked.store(0, Relaxed);
         }
     }
 }

@@ -24,8 +24,10 @@ pub struct Metrics {
     /// The listeners for clients that may accept no more connections.
     pub(crate) full_listeners: AtomicI64,
     pub(crate) events: AtomicU64,
-    /// Writes that have found the gate closed.
-    pub(crate) delayed_writes: AtomicU64,
+    /// The events among them that were sent late.
+    pub(crate) late_events: AtomicU64,
+    /// Events up to this revision are late.
+    pub(crate) late_revision: AtomicI64,
     pub(crate) outcomes: Outcomes,
     pub(crate) slow_read_indexes: AtomicU64,
     pub(crate) failed_read_indexes: AtomicU64,
@@ -51,7 +53,8 @@ impl Default for Metrics {
             fast_path_connections: AtomicI64::new(0),
             full_listeners: AtomicI64::new(0),
             events: AtomicU64::new(0),
-            delayed_writes: AtomicU64::new(0),
+            late_events: AtomicU64::new(0),
+            late_revision: AtomicI64::new(0),
             outcomes: Outcomes::default(),
             slow_read_indexes: AtomicU64::new(0),
             failed_read_indexes: AtomicU64::new(0),

@@ -3,12 +3,11 @@
 use crate::grpc::Method;
 use crate::status::{Code, Status};
 use driftless_diagnosis::Service;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
 /// The services that are counted.
-pub(crate) const SERVICES: [Service; 4] =
-    [Service::Reads, Service::Writes, Service::Logins, Service::Watches];
+pub(crate) const SERVICES: [Service; 3] = [Service::Reads, Service::Writes, Service::Logins];
 
 /// A client that gives up sooner may simply have a short timeout.
 const GIVING_UP_MIN: Duration = Duration::from_millis(900);
@@ -20,16 +19,13 @@ pub(crate) struct Tally {
     pub(crate) failed: u64,
 }
 
-/// The outcomes that the counters of calls miss: only rare events, and whole responses of watches.
+/// The outcomes that the counters of calls miss: only rare events.
 #[derive(Debug, Default)]
 pub(crate) struct Outcomes {
     /// By the positions in [`SERVICES`].
     failed: [AtomicU64; SERVICES.len()],
     /// Transactions that only read.
     pub(crate) reading_txns: AtomicU64,
-    watch_responses: AtomicU64,
-    /// Events up to this revision are late.
-    late_revision: AtomicI64,
 }
 
 impl Outcomes {
@@ -53,21 +49,8 @@ impl Outcomes {
         }
     }
 
-    /// Counts a response to a watcher, with events up to `revision`.
-    pub(crate) fn add_events(&self, revision: i64) {
-        self.watch_responses.fetch_add(1, Relaxed);
-        if revision <= self.late_revision.load(Relaxed) {
-            self.failed[Service::Watches as usize].fetch_add(1, Relaxed);
-        }
-    }
-
-    pub(crate) fn set_late_revision(&self, revision: i64) {
-        self.late_revision.store(revision, Relaxed);
-    }
-
     /// The tallies of [`SERVICES`], given the numbers of all reads, writes and logins.
-    pub(super) fn tallies(&self, [reads, writes, logins]: [u64; 3]) -> [Tally; SERVICES.len()] {
-        let all = [reads, writes, logins, self.watch_responses.load(Relaxed)];
+    pub(super) fn tallies(&self, all: [u64; SERVICES.len()]) -> [Tally; SERVICES.len()] {
         std::array::from_fn(|n| Tally { all: all[n], failed: self.failed[n].load(Relaxed) })
     }
 }

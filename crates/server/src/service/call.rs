@@ -7,7 +7,6 @@ use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_kv::Unloaded;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -77,24 +76,6 @@ pub(super) struct Recipient {
     pub(super) holder: Arc<Holder>,
     /// Whether it accepts a message in several pieces.
     pub(super) accepts_pieces: bool,
-    /// `None` if the connection does not report it.
-    pub(super) backpressure: Option<Arc<Backpressure>>,
-}
-
-/// Tells a streaming call whether its responses have waited for the client, or only for their turn in the member.
-#[derive(Debug, Default)]
-pub(crate) struct Backpressure(AtomicBool);
-
-impl Backpressure {
-    /// The client accepts data again.
-    pub(crate) fn note(&self) {
-        self.0.store(true, Relaxed);
-    }
-
-    /// Whether a wait for the client has ended since the last call.
-    pub(super) fn take(&self) -> bool {
-        self.0.swap(false, Relaxed)
-    }
 }
 
 /// Waits until a flag is true. If the sender is dropped, it returns too.

@@ -3,7 +3,7 @@
 use super::admission::{Admission, ConnectionId};
 use super::auth::{Account, Auth, Credentials, Requirement};
 use super::budget::{Budget, Holder};
-use super::call::{Backpressure, Recipient, Responses};
+use super::call::{Recipient, Responses};
 use super::cluster::Cluster;
 use super::health::Health;
 use super::kv::Kv;
@@ -12,7 +12,6 @@ use super::limits::Limits;
 use super::maintenance::Maintenance;
 use super::member::{Identity, LocalMember};
 use super::watch::{Watches, start_hub};
-use super::write_gate::WriteGate;
 use crate::backend::{Backend, LeaderRequestHandler};
 use crate::diagnosis::Diagnosis;
 use crate::grpc::{AuthToken, Method};
@@ -28,9 +27,8 @@ pub struct Services<B> {
     connection: Arc<ClientConnection<B>>,
     /// The user of calls without a token: the common name in the certificate of the connection.
     certificate_user: Option<Arc<str>>,
-    /// These two are for the [`Recipient`] of a streaming call.
+    /// This is for the [`Recipient`] of a streaming call.
     accepts_pieces: bool,
-    backpressure: Option<Arc<Backpressure>>,
 }
 
 struct ClientConnection<B> {
@@ -60,7 +58,6 @@ impl<B> Clone for Services<B> {
             connection: Arc::clone(&self.connection),
             certificate_user: self.certificate_user.clone(),
             accepts_pieces: self.accepts_pieces,
-            backpressure: self.backpressure.clone(),
         }
     }
 }
@@ -101,14 +98,9 @@ impl<B> Services<B> {
         Self { accepts_pieces: true, ..self }
     }
 
-    /// Adapts the services to a streaming call whose connection reports its waits for the client.
-    pub(crate) fn with_backpressure(self, backpressure: Arc<Backpressure>) -> Self {
-        Self { backpressure: Some(backpressure), ..self }
-    }
-
     /// A clone for the calls that a service makes itself.
     pub(super) fn for_inner_calls(&self) -> Self {
-        Self { accepts_pieces: false, backpressure: None, ..self.clone() }
+        Self { accepts_pieces: false, ..self.clone() }
     }
 
     pub(super) fn recipient(&self, responses: Responses) -> Recipient {
@@ -116,7 +108,6 @@ impl<B> Services<B> {
             responses,
             holder: Arc::clone(self.holder()),
             accepts_pieces: self.accepts_pieces,
-            backpressure: self.backpressure.clone(),
         }
     }
 
@@ -129,8 +120,7 @@ impl<B: Backend> Services<B> {
     /// Creates the services of a member.
     pub fn new(backend: B, identity: Identity, limits: Limits, metrics: Arc<Metrics>) -> Self {
         let budget = Arc::new(Budget::default());
-        let write_gate = Arc::new(WriteGate::default());
-        let hub = start_hub(&backend, &metrics, Arc::clone(&budget), Arc::clone(&write_gate));
+        let hub = start_hub(&backend, &metrics, Arc::clone(&budget));
         if let Some(history) = backend.wait_history() {
             metrics.explain_with(history);
         }
@@ -138,7 +128,7 @@ impl<B: Backend> Services<B> {
         let auth = Arc::new(Auth::new(Arc::clone(&member)));
         let long_reads = Admission::for_long_reads();
         let shared = MemberServices {
-            kv: Kv::new(Arc::clone(&member), long_reads.clone(), write_gate),
+            kv: Kv::new(Arc::clone(&member), long_reads.clone()),
             watches: Watches::new(Arc::clone(&member), Arc::clone(&auth), hub.clone()),
             leases: Leases::new(Arc::clone(&member), Arc::clone(&auth)),
             cluster: Cluster::new(Arc::clone(&member)),
@@ -222,7 +212,7 @@ impl<B: Backend> Services<B> {
         let (id, holder) =
             (ConnectionId::unique(), Arc::new(Holder::new(Arc::clone(&shared.budget))));
         let connection = Arc::new(ClientConnection { id, shared, meter, holder });
-        Self { connection, certificate_user, accepts_pieces: false, backpressure: None }
+        Self { connection, certificate_user, accepts_pieces: false }
     }
 
     /// A clone without the user of a certificate. The JSON gateway uses it, as in etcd: browsers

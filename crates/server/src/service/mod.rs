@@ -22,10 +22,9 @@ mod member;
 mod reply;
 mod tokens;
 mod watch;
-mod write_gate;
 
 pub use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
-pub(crate) use call::{Backpressure, off_thread};
+pub(crate) use call::off_thread;
 pub use call::{Call, Requests, Responses};
 pub use connection::Services;
 pub use connection::render_metrics;

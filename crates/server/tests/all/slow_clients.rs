@@ -13,7 +13,7 @@ use crate::budget::{MIB, fill, open, read, used_bytes, wait_until};
 use crate::gateway::post;
 use crate::http2::{call, connect};
 use crate::support::{
-    MEMBER, Server, put_command, put_request, range_request, start, start_with, watch_request,
+    MEMBER, Server, put_request, range_request, start, start_with, watch_request,
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -26,7 +26,6 @@ use driftless_server::service::Call;
 use driftless_server::{Backend as _, ConnectionLimits, Limits, Status, convert, pb};
 use h2::Reason;
 use prost::Message;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -35,7 +34,7 @@ use tokio::time::sleep;
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const TXN: &str = "/etcdserverpb.KV/Txn";
-const DELAYED: &str = "driftless_writes_delayed_for_watchers_total";
+const LAGGING: &str = "etcd_debugging_mvcc_slow_watcher_total";
 
 fn txn(operations: impl IntoIterator<Item = pb::request_op::Request>) -> Bytes {
     let success = operations.into_iter().map(|it| pb::RequestOp { request: Some(it) }).collect();
@@ -301,65 +300,19 @@ async fn a_change_that_may_have_been_made_gets_no_status_that_clients_repeat() {
     }
 }
 
-/// Runs `client` while another thread applies the writes of other members.
-async fn while_others_write(server: &Server, pause: Duration, client: impl Future<Output = ()>) {
-    struct Stop(std::sync::Arc<AtomicBool>);
-    impl Drop for Stop {
-        fn drop(&mut self) {
-            self.0.store(true, Relaxed);
-        }
-    }
-    let stop = Stop(std::sync::Arc::default());
-    let (backend, has_stopped) = (server.backend.clone(), std::sync::Arc::clone(&stop.0));
-    std::thread::spawn(move || {
-        let puts = vec![put_command("k", &"v".repeat(200)); 50];
-        while !has_stopped.load(Relaxed) {
-            backend.apply_now(&puts);
-            std::thread::sleep(pause);
-        }
-    });
-    tokio::time::timeout(Duration::from_secs(60), client).await.unwrap();
-}
-
+/// `checks/interop/go` compares the latency of such writes with etcd's.
 #[tokio::test]
-async fn writes_wait_for_watchers_that_the_member_cannot_serve_but_renewals_do_not() {
-    let server = start().await;
-    server.grant(7, 600).await;
-    let (client, mut watchers) = (connect(&server, 1 << 30, 1 << 30).await, JoinSet::new());
-    for _ in 0..200 {
-        let mut events =
-            open(&client, "/etcdserverpb.Watch/Watch", watch(watch_request("k", ""))).await;
-        watchers.spawn(async move { read(&mut events, usize::MAX).await });
-    }
-    let other = connect(&server, 65_535, 65_535).await;
-    while_others_write(&server, Duration::from_millis(2), async {
-        while server.metric(DELAYED) == "0" {
-            server.put("own", "").await;
-        }
-        let delayed = server.metric(DELAYED);
-        let renewal = encode(&pb::LeaseKeepAliveRequest { id: 7 });
-        let renewed = call(&other, "/etcdserverpb.Lease/LeaseKeepAlive", renewal, 100).await;
-        assert!(!renewed.unwrap().0.is_empty());
-        assert_eq!(server.metric(DELAYED), delayed);
-    })
-    .await;
-}
-
-#[tokio::test]
-async fn watchers_that_read_slowly_or_not_at_all_delay_no_write() {
+async fn writes_continue_while_a_watcher_falls_behind() {
     let server = start().await;
     let client = connect(&server, 65_535, 1 << 30).await;
-    let request = watch(watch_request("k", ""));
-    let _stalled = open(&client, "/etcdserverpb.Watch/Watch", request.clone()).await;
-    let mut slow = open(&client, "/etcdserverpb.Watch/Watch", request).await;
-    while_others_write(&server, Duration::from_millis(10), async {
-        for _ in 0..30 {
-            sleep(Duration::from_millis(200)).await;
-            read(&mut slow, 60_000).await.unwrap();
-            server.put("own", "").await;
-        }
-    })
-    .await;
-    assert_eq!(server.metric(DELAYED), "0");
-    assert_ne!(server.metric("etcd_debugging_mvcc_slow_watcher_total"), "0");
+    let mut stalled =
+        open(&client, "/etcdserverpb.Watch/Watch", watch(watch_request("k", ""))).await;
+    read(&mut stalled, 1).await.unwrap();
+    for _ in 0..20 {
+        server.put("k", &"v".repeat(MIB)).await;
+    }
+    wait_until("the watcher lags", || server.metric(LAGGING) == "1").await;
+    assert!(read(&mut stalled, 20 * MIB).await.unwrap() >= 20 * MIB);
+    wait_until("the watcher has caught up", || server.metric(LAGGING) == "0").await;
+    assert_eq!(server.metric("driftless_writes_delayed_for_watchers_total"), "0");
 }

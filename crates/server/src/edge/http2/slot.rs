@@ -6,7 +6,6 @@ use crate::edge::gateway::Part;
 use crate::edge::memory::Arrival;
 use crate::edge::page::AllowedOrigin;
 use crate::edge::work::{Sending, UnaryCall, Work};
-use crate::service::Backpressure;
 use crate::service::budget::Kind;
 use driftless_http2::{CallWaker, WokenCalls};
 use std::pin::Pin;
@@ -62,7 +61,7 @@ pub(super) enum CallState {
     /// A range waits until the client has room for its next part.
     Sending(Sending),
     /// A streaming call.
-    Streaming { call: StreamCall, backpressure: Arc<Backpressure> },
+    Streaming { call: StreamCall },
     /// A call through the JSON gateway.
     Gateway(Box<GatewayCall>),
 }
@@ -71,7 +70,6 @@ pub(super) enum CallState {
 pub(super) struct GatewayCall {
     pub(super) body: BodyWriter,
     pub(super) parts: mpsc::Receiver<Part>,
-    pub(super) backpressure: Arc<Backpressure>,
     pub(super) origin: AllowedOrigin,
     /// Whether part of the response was sent.
     pub(super) has_begun: bool,

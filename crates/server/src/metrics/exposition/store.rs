@@ -56,8 +56,13 @@ pub(super) fn store(text: &mut MetricsText, reader: &Reader, metrics: &Metrics, 
     );
     text.counter(
         "driftless_writes_delayed_for_watchers_total",
-        "Writes that have waited because this member had too little time for its watchers.",
-        metrics.delayed_writes.load(Relaxed),
+        "Always 0, because no write waits for a watcher.",
+        0_u64,
+    );
+    text.counter(
+        "driftless_watch_events_late_total",
+        "Events that were sent to watches more than three seconds after their write.",
+        metrics.late_events.load(Relaxed),
     );
     text.counter(
         "etcd_debugging_mvcc_events_total",

@@ -17,7 +17,6 @@ use crate::service::member::check_root;
 use crate::service::member::lacks_user;
 use crate::service::member::mismatched;
 use crate::service::reply::Reply;
-use crate::service::write_gate::WriteGate;
 use crate::status::{Code, Status};
 use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
@@ -50,16 +49,11 @@ const ANONYMOUS_TXN_BYTES_MAX: usize = 64 << 10;
 pub(super) struct Kv<B> {
     member: Arc<LocalMember<B>>,
     long_reads: Admission,
-    write_gate: Arc<WriteGate>,
 }
 
 impl<B: Backend> Kv<B> {
-    pub(super) fn new(
-        member: Arc<LocalMember<B>>,
-        long_reads: Admission,
-        write_gate: Arc<WriteGate>,
-    ) -> Self {
-        Self { member, long_reads, write_gate }
+    pub(super) fn new(member: Arc<LocalMember<B>>, long_reads: Admission) -> Self {
+        Self { member, long_reads }
     }
 
     pub(crate) async fn range(

@@ -29,7 +29,7 @@ impl<B: Backend> Kv<B> {
         &self,
         store: &Reader,
         requests: impl Requests,
-        Recipient { responses, holder, accepts_pieces, .. }: Recipient,
+        Recipient { responses, holder, accepts_pieces }: Recipient,
         connection: ConnectionId,
         call: Call,
     ) -> Result<(), Status> {

@@ -1,7 +1,7 @@
 //! The admission of writes. A write waits before its proposal, because its response cannot be dropped later.
 //!
-//! A write needs room for its response in the [budget](crate::service::budget), a part of its connection's share in
-//! the queue of Raft, and an open [gate](crate::service::write_gate).
+//! A write needs room for its response in the [budget](crate::service::budget), and a part of its connection's share
+//! in the queue of Raft.
 
 use super::Kv;
 use crate::backend::Backend;
@@ -17,12 +17,10 @@ use bytes::Bytes;
 use driftless::RequestError;
 use driftless_kv::{Command, DeleteRangeRequest, PutRequest, RangeRequest, Reader};
 use driftless_kv::{RequestOp, Response, TxnRequest};
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use tokio::runtime::Handle;
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::timeout;
 
 /// The least that a write counts. A connection has at most 4,096 writes in the queue.
 const SMALL_WRITE_BYTES: usize = 2 << 10;
@@ -55,7 +53,6 @@ impl<B: Backend> Kv<B> {
         let share = bytes.clamp(least, WRITES_BYTES);
         if share <= LARGE_WRITE_BYTES
             && response.is_none()
-            && self.write_gate.is_open()
             && let Ok(_share) = holder.writes.try_acquire_many(share as u32)
         {
             return self.member.propose(store, command, call).await;
@@ -71,12 +68,9 @@ impl<B: Backend> Kv<B> {
                     room = Some(holder.reserve(Kind::Write(size), reserved_bytes(size)).await);
                 }
             }
-            let share = self.wait_for_share(holder, share).await?;
-            if !self.write_gate.is_open() {
-                self.member.metrics().delayed_writes.fetch_add(1, Relaxed);
-                self.write_gate.pass().await;
-            }
-            Some((room, share))
+            let share = Arc::clone(&holder.writes).acquire_many_owned(share as u32);
+            let share = timeout(self.member.limits().request_timeout, share).await.ok()?;
+            Some((room, share.expect("the semaphore is never closed")))
         };
         let admission = Box::pin(until(call.client_deadline, wait)).await?;
         let admission = admission.ok_or_else(|| call.refusal(RequestError::TimedOut))?;
@@ -91,19 +85,6 @@ impl<B: Backend> Kv<B> {
         let response = pending.await;
         proposal.0 = None;
         response
-    }
-
-    /// `None` after the timeout of a request, unless the earlier writes have waited at the gate.
-    async fn wait_for_share(&self, holder: &Holder, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        let mut share = pin!(Arc::clone(&holder.writes).acquire_many_owned(bytes as u32));
-        loop {
-            let began = Instant::now();
-            match timeout_at(began + self.member.limits().request_timeout, &mut share).await {
-                Ok(share) => return share.ok(),
-                Err(_) if self.write_gate.was_closed_since(began) => {}
-                Err(_) => return None,
-            }
-        }
     }
 }
 

@@ -3,13 +3,11 @@
 
 use super::event::SharedRevision;
 use super::hub::{Hub, HubShared, Match};
-use super::pace::{Pace, Step};
 use super::previous::PreviousVersions;
 use crate::backend::Backend;
 use crate::metrics::Metrics;
 use crate::service::budget::Budget;
 use crate::service::call::load;
-use crate::service::write_gate::WriteGate;
 use crate::status::Status;
 use driftless_kv::{Event, Events, RevisionEvents, Unloaded};
 use std::ops::Range;
@@ -34,9 +32,8 @@ pub(in crate::service) fn start_hub(
     backend: &impl Backend,
     metrics: &Arc<Metrics>,
     budget: Arc<Budget>,
-    write_gate: Arc<WriteGate>,
 ) -> Hub {
-    let hub = Hub::new(backend, metrics, budget, write_gate);
+    let hub = Hub::new(backend, metrics, budget);
     tokio::spawn(run(Arc::downgrade(&hub.shared), Arc::clone(&hub.shared.new_entries)));
     hub
 }
@@ -47,8 +44,8 @@ async fn run(hub: Weak<HubShared>, new_entries: Arc<Notify>) {
     loop {
         new_entries.notified().await;
         let Some(hub) = hub.upgrade() else { return };
-        let turn = Turn { since: Instant::now(), behind: None };
-        let mut dispatcher = Dispatcher { hub: &hub, matches: &mut matches, turn };
+        let mut dispatcher =
+            Dispatcher { hub: &hub, matches: &mut matches, turn_began: Instant::now() };
         if dispatcher.catch_up().await.is_err() {
             return;
         }
@@ -59,14 +56,8 @@ struct Dispatcher<'a> {
     hub: &'a HubShared,
     /// The matches of the current group of revisions. Reused for its memory.
     matches: &'a mut Vec<Match>,
-    turn: Turn,
-}
-
-struct Turn {
     /// When the other tasks last had their turn.
-    since: Instant,
-    /// Set while one pass over the new revisions takes several turns, with the next revision at the last turn.
-    behind: Option<(Pace, i64)>,
+    turn_began: Instant,
 }
 
 /// A revision that has watchers.
@@ -98,10 +89,10 @@ impl Dispatcher<'_> {
             }
             if next > revision {
                 tokio::task::yield_now().await;
-                self.turn = Turn { since: Instant::now(), behind: None };
+                self.turn_began = Instant::now();
                 revision = self.hub.reader.revision();
             } else {
-                self.turn.end_if_long(self.hub).await;
+                end_turn_if_long(&mut self.turn_began).await;
             }
         }
     }
@@ -160,30 +151,17 @@ impl Dispatcher<'_> {
                     *turn_left = DELIVERIES_PER_TURN;
                     state.wakes.send();
                 }
-                self.turn.end_if_long(self.hub).await;
+                end_turn_if_long(&mut self.turn_began).await;
             }
         }
         Ok(())
     }
 }
 
-impl Turn {
-    /// Lets the other tasks run although events are left, and closes the gate for writes if needed.
-    async fn end_if_long(&mut self, hub: &HubShared) {
-        let now = Instant::now();
-        if now - self.since < DISPATCH_TIME_MAX {
-            return;
-        }
-        let (revision, next) = (hub.reader.revision(), hub.next_revision());
-        let (pace, before) =
-            self.behind.get_or_insert_with(|| (Pace::new(self.since, revision), next));
-        let advanced = next - std::mem::replace(before, next);
-        let step =
-            Step { reached: next - 1, advanced: advanced as f64, client_time: Duration::ZERO };
-        if let Some(time) = pace.step(now, revision, step) {
-            hub.write_gate.close_for(time);
-        }
+/// Lets the other tasks run although events are left.
+async fn end_turn_if_long(began: &mut Instant) {
+    if began.elapsed() >= DISPATCH_TIME_MAX {
         tokio::task::yield_now().await;
-        self.since = Instant::now();
+        *began = Instant::now();
     }
 }

@@ -12,7 +12,6 @@ use super::wakes::{ClientThread, Wakes};
 use crate::backend::Backend;
 use crate::metrics::{Count, Metrics};
 use crate::service::budget::{Budget, Kind};
-use crate::service::write_gate::WriteGate;
 use bytes::Bytes;
 use driftless_kv::{EventKind, Events, Follower, Reader, RevisionEvents, Unloaded};
 use parking_lot::Mutex;
@@ -30,11 +29,6 @@ const QUEUE_EVENTS_MAX: usize = 4096;
 const QUEUE_BYTES_MAX: usize = 4 << 20;
 /// The limit while memory is short.
 const SHORT_QUEUE_BYTES_MAX: usize = 64 << 10;
-
-/// A stream whose queue stays this long is behind. Events from the history cost the member more than
-/// shared ones, so writes are slowed down before the queue is full.
-const CROWDED_EVENTS: usize = 1024;
-const CROWDED_BYTES: usize = 256 << 10;
 
 /// A watcher: stream and watch ID.
 type WatcherKey = (u64, i64);
@@ -72,8 +66,6 @@ pub(super) struct Queued {
     pub(super) lagging: Vec<Lagging>,
     /// All events up to this revision have been added to the queue.
     pub(super) through: i64,
-    /// See [`HubStream::is_crowded`].
-    pub(super) was_crowded: bool,
 }
 
 /// A watcher that was removed from the hub.
@@ -94,7 +86,6 @@ pub(super) struct HubShared {
     pub(super) reader: Reader,
     pub(super) metrics: Arc<Metrics>,
     pub(super) bytes: Arc<SharedBytes>,
-    pub(super) write_gate: Arc<WriteGate>,
     pub(super) new_entries: Arc<Notify>,
     /// Lower revisions do not wake the dispatcher. Without watchers, most writes then cost no wake-up.
     wakes_from: Arc<AtomicI64>,
@@ -152,7 +143,6 @@ impl Hub {
         backend: &B,
         metrics: &Arc<Metrics>,
         budget: Arc<Budget>,
-        write_gate: Arc<WriteGate>,
     ) -> Self {
         let reader = backend.reader().clone();
         let new_entries = Arc::new(Notify::new());
@@ -179,7 +169,6 @@ impl Hub {
             reader,
             metrics: Arc::clone(metrics),
             bytes: Arc::new(SharedBytes::new(budget)),
-            write_gate,
             new_entries,
             wakes_from,
             dispatched: Notify::new(),
@@ -234,10 +223,6 @@ impl HubStream {
         &self.shared.bytes
     }
 
-    pub(super) fn write_gate(&self) -> &Arc<WriteGate> {
-        &self.shared.write_gate
-    }
-
     /// A unique number, to distribute periodic work over time.
     pub(super) fn number(&self) -> u64 {
         self.id
@@ -284,7 +269,6 @@ impl HubStream {
     pub(super) fn take(&self) -> Queued {
         let mut state = self.shared.state.lock();
         let Some(stream) = state.streams.get_mut(&self.id) else { return Queued::default() };
-        let was_crowded = stream.is_crowded();
         stream.queued_events = 0;
         stream.queued_bytes = 0;
         stream.is_woken = false;
@@ -292,13 +276,7 @@ impl HubStream {
             deliveries: std::mem::take(&mut stream.deliveries),
             lagging: std::mem::take(&mut stream.lagging),
             through: state.next_revision() - 1,
-            was_crowded,
         }
-    }
-
-    /// Whether the queue is long: see [`CROWDED_EVENTS`].
-    pub(super) fn is_crowded(&self) -> bool {
-        self.shared.state.lock().streams.get(&self.id).is_some_and(Stream::is_crowded)
     }
 
     /// Waits until all current events are in the queues.
@@ -339,10 +317,6 @@ impl Stream {
         self.queued_events < QUEUE_EVENTS_MAX
             && self.queued_bytes < QUEUE_BYTES_MAX
             && (self.queued_bytes < SHORT_QUEUE_BYTES_MAX || !budget.is_full(Kind::Stream))
-    }
-
-    fn is_crowded(&self) -> bool {
-        self.queued_events >= CROWDED_EVENTS || self.queued_bytes >= CROWDED_BYTES
     }
 
     fn wake(&mut self, wakes: &mut Wakes) {

@@ -9,7 +9,6 @@ mod event;
 mod hub;
 mod index;
 mod output;
-mod pace;
 mod previous;
 mod shared_bytes;
 mod stream;

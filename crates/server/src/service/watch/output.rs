@@ -14,9 +14,7 @@ use bytes::{Bytes, BytesMut};
 use driftless_api as pb;
 use driftless_http2::grpc::put_prefix;
 use prost::Message as _;
-use std::time::Duration;
 use tokio::sync::watch;
-use tokio::time::Instant;
 
 /// A buffer of this size is passed on before more responses are added.
 const BUFFER_BYTES: usize = 64 << 10;
@@ -26,25 +24,15 @@ pub(super) const CANCELED: Status = Status::new(Code::Canceled, "etcdserver: wat
 /// The memory of a smaller buffer is used again.
 const REUSED_BYTES_MAX: usize = 4 << 10;
 
-/// Even for the fastest client, the thread needs this many rounds of its tasks to send a buffer, to read that
-/// the client wants more, and to take the next one.
-const OWN_ROUNDS: usize = 3;
-
 pub(super) struct Output {
     recipient: Recipient,
     stopping: watch::Receiver<bool>,
     buffer: BytesMut,
-    client_time: Duration,
 }
 
 impl Output {
     pub(super) fn new(recipient: Recipient, stopping: watch::Receiver<bool>) -> Self {
-        Self { recipient, stopping, buffer: BytesMut::new(), client_time: Duration::ZERO }
-    }
-
-    /// For how long responses have waited for the client, in all.
-    pub(super) fn client_time(&self) -> Duration {
-        self.client_time
+        Self { recipient, stopping, buffer: BytesMut::new() }
     }
 
     /// Takes a place for a response that a single revision has made large, unless memory is short.
@@ -56,14 +44,10 @@ impl Output {
     /// Waits for such a place.
     pub(super) async fn reserve(&mut self) -> Result<Charge, Status> {
         self.flush().await?;
-        let began = Instant::now();
-        let place = tokio::select! {
-            place = self.recipient.holder.reserve(Kind::Stream, SHARE_OF_ONE_BYTES) => place,
-            () = wait_until_true(&mut self.stopping) => return Err(Status::STOPPED),
-        };
-        // The member has waited for other clients, and was not short of time.
-        self.client_time += began.elapsed();
-        Ok(place)
+        tokio::select! {
+            place = self.recipient.holder.reserve(Kind::Stream, SHARE_OF_ONE_BYTES) => Ok(place),
+            () = wait_until_true(&mut self.stopping) => Err(Status::STOPPED),
+        }
     }
 
     /// Adds a response. `events` are encoded fields of it.
@@ -98,10 +82,10 @@ impl Output {
             let is_shared = event.len() >= SHARED_BYTES_MIN;
             if !self.buffer.is_empty() && (is_shared || self.buffer.len() >= BUFFER_BYTES) {
                 let buffer = self.take_buffer();
-                self.send_piece(buffer).await?;
+                send(&self.recipient, buffer).await?;
             }
             if is_shared {
-                self.send_piece(event.clone()).await?;
+                send(&self.recipient, event.clone()).await?;
             } else {
                 if self.buffer.len() + event.len() > self.buffer.capacity() {
                     self.buffer.reserve(to_copy.min(BUFFER_BYTES + SHARED_BYTES_MIN));
@@ -114,12 +98,7 @@ impl Output {
             return Ok(());
         }
         let rest = self.take_buffer();
-        self.send_piece(rest).await
-    }
-
-    async fn send_piece(&mut self, piece: Bytes) -> Result<(), Status> {
-        self.client_time += send(&self.recipient, piece).await?;
-        Ok(())
+        send(&self.recipient, rest).await
     }
 
     fn take_buffer(&mut self) -> Bytes {
@@ -136,28 +115,20 @@ impl Output {
             return Ok(());
         }
         let frames = self.take_buffer();
-        self.client_time += tokio::select! {
+        tokio::select! {
             biased;
-            sent = send(&self.recipient, frames) => sent?,
-            () = wait_until_true(&mut self.stopping) => return Err(Status::STOPPED),
-        };
-        Ok(())
+            sent = send(&self.recipient, frames) => sent,
+            () = wait_until_true(&mut self.stopping) => Err(Status::STOPPED),
+        }
     }
 }
 
-/// Passes bytes to the connection. Returns for how long they have waited for the client.
-async fn send(recipient: &Recipient, bytes: Bytes) -> Result<Duration, Status> {
-    let Recipient { responses, holder, backpressure, .. } = recipient;
+/// Passes bytes to the connection. Waits if the client is slow.
+async fn send(recipient: &Recipient, bytes: Bytes) -> Result<(), Status> {
+    let Recipient { responses, holder, .. } = recipient;
     // While memory is short, only one buffer waits for each client.
     let places = if holder.budget.is_full(Kind::Stream) { responses.max_capacity() } else { 1 };
-    for _ in 0..OWN_ROUNDS {
-        if responses.capacity() < places {
-            tokio::task::yield_now().await;
-        }
-    }
-    let began = (responses.capacity() < places).then(Instant::now);
     let mut room = responses.reserve_many(places).await.map_err(|_| CANCELED)?;
     room.next().expect("a place was reserved").send(bytes);
-    let by_client = |_: &Instant| backpressure.as_ref().is_none_or(|it| it.take());
-    Ok(began.filter(by_client).map_or(Duration::ZERO, |began| began.elapsed()))
+    Ok(())
 }

@@ -42,7 +42,7 @@ where
         let Slot { state, request, granted, .. } = &mut self.slots[key];
         let held = match state {
             CallState::Receiving(_) => request.bytes + bytes,
-            CallState::Streaming { call, .. } => call.unprocessed_bytes() + bytes,
+            CallState::Streaming { call } => call.unprocessed_bytes() + bytes,
             // The gateway counts the rest of a long request. It executes a write only after the last byte.
             CallState::Gateway(_) => (request.bytes + bytes).min(LONG_BYTES),
             _ => return true,
@@ -101,7 +101,7 @@ where
         for key in 0..self.slots.len() {
             let bytes = match &self.slots[key].state {
                 CallState::Receiving(_) => self.slots[key].request.bytes,
-                CallState::Streaming { call, .. } => call.unprocessed_bytes(),
+                CallState::Streaming { call } => call.unprocessed_bytes(),
                 _ => continue,
             };
             self.set_request_bytes(key, bytes);

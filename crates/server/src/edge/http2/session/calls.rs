@@ -8,14 +8,13 @@ use crate::edge::http2::head::{CallHead, Path};
 use crate::edge::http2::slot::CallState;
 use crate::edge::work::{Answer, Sending, UnaryCall, Work};
 use crate::grpc::{self, Kind};
-use crate::service::{Backpressure, Call, Services, budget};
+use crate::service::{Call, Services, budget};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::grpc::{Encoding, MessageFormat, UnaryBody};
 use driftless_http2::hpack::ResponseField;
-use driftless_http2::internal::{is_unused, take_wait_for_peer};
+use driftless_http2::internal::is_unused;
 use driftless_http2::{HttpMethod, RequestHead, ResponseEnd, StreamKey};
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -79,13 +78,12 @@ where
             }
             Kind::ServerStream | Kind::ClientStream | Kind::Bidirectional => {
                 self.start_grpc_response(key, head.encoding);
-                let backpressure = Arc::<Backpressure>::default();
-                let services = self.services.clone().with_backpressure(Arc::clone(&backpressure));
+                let services = self.services.clone();
                 let mut call = StreamCall::start(services, method, call, token, format);
                 if is_ended {
                     call.push(&[], true);
                 }
-                self.slots[key].state = CallState::Streaming { call, backpressure };
+                self.slots[key].state = CallState::Streaming { call };
                 self.slots[key].droppable_for = droppable_for(method);
                 self.poll_call(key);
             }
@@ -113,7 +111,7 @@ where
                     self.connection.respond_with_status(key, &status);
                 }
             },
-            CallState::Streaming { call, .. } => call.push(bytes, is_ended),
+            CallState::Streaming { call } => call.push(bytes, is_ended),
             CallState::Gateway(call) => call.body.push(bytes, is_ended),
             CallState::Waiting { .. } if is_ended => self.run_waiting(key),
             // Nothing needs the data.
@@ -221,10 +219,7 @@ where
                     self.run(key, false, Work::NextPart(sending));
                 }
             }
-            CallState::Streaming { call, backpressure } => {
-                if take_wait_for_peer(&mut self.connection, key) {
-                    backpressure.note();
-                }
+            CallState::Streaming { call } => {
                 let read_bytes = call.take_read_bytes();
                 self.connection.release(key, read_bytes);
                 while self.connection.is_writable(key) {

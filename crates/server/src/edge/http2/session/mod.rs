@@ -21,7 +21,7 @@ use crate::edge::limits::ConnectionLimits;
 use crate::edge::work::{Answer, Work};
 use crate::service::Services;
 use budget::Holdings;
-use driftless_http2::internal::{allowing_cancellations, note_wait_for_peer};
+use driftless_http2::internal::allowing_cancellations;
 use driftless_http2::{Connection, ConnectionError, Event, Limits, WindowBudget, WokenCalls};
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -359,9 +359,7 @@ where
                 Poll::Ready(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
                 Poll::Ready(Ok(sent)) => {
                     bytes += sent;
-                    if self.timeouts.write_blocked_since.take().is_some() {
-                        note_wait_for_peer(&mut self.connection);
-                    }
+                    self.timeouts.write_blocked_since = None;
                     self.connection.advance_output(sent);
                 }
             }

@@ -9,12 +9,10 @@ use crate::edge::http2::slot::{CallState, GatewayCall};
 use crate::edge::page::{JSON, Page};
 use crate::edge::target::Target;
 use crate::edge::work::{Answer, Work};
-use crate::service::{Backpressure, Services};
+use crate::service::Services;
 use crate::status::Status;
 use driftless_http2::hpack::ResponseField;
-use driftless_http2::internal::take_wait_for_peer;
 use driftless_http2::{Connection, HttpMethod, RequestHead, ResponseEnd, StreamKey};
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -53,10 +51,8 @@ where
                 if is_ended {
                     body.push(&[], true);
                 }
-                let backpressure = Arc::<Backpressure>::default();
-                let services = self.services.clone().with_backpressure(Arc::clone(&backpressure));
-                let parts = gateway::start(&services, &self.limits, request, reader);
-                let call = GatewayCall { body, parts, backpressure, origin, has_begun: false };
+                let parts = gateway::start(&self.services, &self.limits, request, reader);
+                let call = GatewayCall { body, parts, origin, has_begun: false };
                 self.slots[key].state = CallState::Gateway(Box::new(call));
                 return self.poll_call(key);
             }
@@ -82,9 +78,6 @@ where
         let CallState::Gateway(call) = &mut slot.state else { return };
         call.body.wake_on_read(&context);
         self.connection.release(key, call.body.take_read_bytes());
-        if take_wait_for_peer(&mut self.connection, key) {
-            call.backpressure.note();
-        }
         while self.connection.is_writable(key) {
             let Poll::Ready(part) = call.parts.poll_recv(&mut context) else { return };
             let page = match part {

@@ -5,7 +5,6 @@ use crate::backend::Backend;
 use crate::service::budget::Size;
 use crate::service::call::load;
 use crate::service::watch::event::SharedRevision;
-use crate::service::watch::pace::{Pace, Step};
 use crate::service::watch::previous::PreviousVersions;
 use crate::status::Status;
 use driftless_api as pb;
@@ -14,13 +13,6 @@ use tokio::time::Instant;
 
 /// After this time, the stream handles requests again, and other tasks have their turn.
 const TURN_TIME: Duration = Duration::from_micros(500);
-
-/// The progress of a stream that is behind.
-pub(super) struct Backlog {
-    pace: Pace,
-    /// The time for which the stream had waited for its client at its last step.
-    client_time: Duration,
-}
 
 impl<B: Backend> WatchStream<'_, B> {
     /// Lets the watchers that lag read a part of their history, one at a time.
@@ -34,27 +26,9 @@ impl<B: Backend> WatchStream<'_, B> {
             }
         }
         if began.is_some() && self.lagging.is_empty() {
-            (self.backlog, self.place) = (None, None);
+            self.place = None;
         }
         Ok(())
-    }
-
-    /// The stream is behind, and a watcher has `reached` a revision. If it lags, it has advanced by this many
-    /// `revisions`. Closes the gate for writes if needed.
-    pub(super) fn keep_pace(&mut self, reached: i64, revisions: i64) {
-        let (now, revision) = (Instant::now(), self.hub.reader().revision());
-        let client_time = self.output.client_time();
-        let backlog = self
-            .backlog
-            .get_or_insert_with(|| Backlog { pace: Pace::new(now, revision), client_time });
-        let waited =
-            client_time.saturating_sub(std::mem::replace(&mut backlog.client_time, client_time));
-        let advanced = revisions as f64 / self.lagging.len().max(1) as f64;
-        if let Some(time) =
-            backlog.pace.step(now, revision, Step { reached, advanced, client_time: waited })
-        {
-            self.hub.write_gate().close_for(time);
-        }
     }
 
     async fn send_history(&mut self, watch_id: i64) -> Result<(), Status> {
@@ -112,10 +86,6 @@ impl<B: Backend> WatchStream<'_, B> {
         } else if let Some(behind) = &mut watcher.behind {
             behind.next = next;
             self.lagging.push_back(watch_id);
-        }
-        // The history from before its creation is not late.
-        if from > watcher.created_at {
-            self.keep_pace(next - 1, next - from);
         }
         self.send_events(watch_id, batch).await
     }

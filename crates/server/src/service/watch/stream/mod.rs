@@ -17,12 +17,10 @@ use crate::status::Status;
 use bytes::Bytes;
 use driftless_api::{self as pb, watch_request::RequestUnion};
 use driftless_kv::Reader;
-use history::Backlog;
 use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
@@ -51,8 +49,6 @@ pub(super) struct WatchStream<'a, B> {
     watchers: BTreeMap<i64, Watcher>,
     /// The watchers that are `behind`, in the order of their turns. Some may have been cancelled.
     lagging: VecDeque<i64>,
-    /// Set while the stream is behind, except with the history that its client has asked for.
-    backlog: Option<Backlog>,
     /// The place in the budget for the next response from the history, if that is large.
     place: Option<Charge>,
     /// The start revisions that clients have requested, each with its watcher.
@@ -62,10 +58,6 @@ pub(super) struct WatchStream<'a, B> {
     progress_requested: bool,
     /// The highest revision of a response with events.
     sent_revision: i64,
-    /// The revision of the store when the stream last had to wait for its client.
-    waited_at: i64,
-    /// [`Output::client_time`] at that moment.
-    client_time: Duration,
     stopping: watch::Receiver<bool>,
     _streams: Count,
 }
@@ -111,14 +103,11 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             wake,
             watchers: BTreeMap::new(),
             lagging: VecDeque::new(),
-            backlog: None,
             place: None,
             starts: BTreeSet::new(),
             next_id: 0,
             progress_requested: false,
             sent_revision: 0,
-            waited_at: 0,
-            client_time: Duration::ZERO,
             stopping,
             _streams: Count::one(member.metrics(), |metrics| &metrics.watch_streams),
             member,
@@ -325,9 +314,6 @@ impl<'a, B: Backend> WatchStream<'a, B> {
     /// received their events.
     async fn send_queued(&mut self) -> Result<i64, Status> {
         let queued = self.hub.take();
-        if queued.was_crowded {
-            self.keep_pace(queued.deliveries[0].revision - 1, 0);
-        }
         self.check_users().await?;
         for lagging in queued.lagging {
             if let Some(watcher) = self.watchers.get_mut(&lagging.watch_id) {
@@ -350,11 +336,6 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             }
             self.send_events(watch_id, batch).await?;
         }
-        if queued.was_crowded && self.hub.is_crowded() {
-            self.keep_pace(queued.through, 0);
-        } else if self.lagging.is_empty() {
-            self.backlog = None;
-        }
         Ok(queued.through)
     }
 
@@ -367,15 +348,15 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         watcher.quiet = false;
         self.sent_revision = self.sent_revision.max(batch.revision);
         let fragment = watcher.fragment;
-        // Events are not late if the client has asked for history, or does not read fast enough.
-        if self.output.client_time() > self.client_time {
-            self.client_time = self.output.client_time();
-            self.waited_at = self.member.backend().reader().revision();
+        let metrics = self.member.metrics();
+        let count = batch.events.len() as u64;
+        metrics.events.fetch_add(count, Relaxed);
+        // The history that the client has asked for is not late.
+        if batch.revision > watcher.created_at
+            && batch.revision <= metrics.late_revision.load(Relaxed)
+        {
+            metrics.late_events.fetch_add(count, Relaxed);
         }
-        if batch.revision > watcher.created_at.max(self.waited_at) {
-            self.member.metrics().outcomes.add_events(batch.revision);
-        }
-        self.member.metrics().events.fetch_add(batch.events.len() as u64, Relaxed);
         let mut head = pb::WatchResponse {
             header: Some(self.member.header(batch.revision)),
             watch_id,
