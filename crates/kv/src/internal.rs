@@ -75,3 +75,8 @@ mod tests {
         }
     }
 }
+
+/// See `Lessor::recording_early`.
+pub fn recording_early(lessor: Lessor) -> Lessor {
+    lessor.recording_early()
+}

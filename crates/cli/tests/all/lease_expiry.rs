@@ -41,14 +41,17 @@ fn exists(cluster: &Cluster, key: &str) -> bool {
     })
 }
 
+/// The test mostly waits, because an expiry is recorded after five minutes.
 #[test]
-fn the_remaining_time_survives_a_change_of_leader_and_a_restart() {
+#[ignore = "long: .ci/run runs it"]
+fn the_remaining_time_of_an_idle_lease_survives_a_change_of_leader_and_a_restart() {
     let mut cluster = cluster();
     let granted = Instant::now();
     let id = grant(&cluster, "k", "600");
+    sleep(Duration::from_secs(300));
     // The lease does not run down while a busy machine stalls the leader.
     let at_first =
-        eventually("ten seconds have passed", || Some(left(&cluster, &id)).filter(|it| *it < 590));
+        eventually("the expiry is recorded", || Some(left(&cluster, &id)).filter(|it| *it < 293));
     // The lease loses no time, and gets back at most the time since its last checkpoint.
     let check = |cluster: &Cluster, what: &str| {
         let left = left(cluster, &id);
@@ -83,8 +86,6 @@ fn a_lease_does_not_run_down_without_a_majority() {
     let mut cluster = cluster();
     let began = Instant::now();
     let id = grant(&cluster, "k", &TTL.to_string());
-    // By then, the expiry is recorded, so that a new leader does not grant the full TTL.
-    eventually("five seconds have passed", || (left(&cluster, &id) < TTL - 5).then_some(()));
     let leader = cluster.leader();
     let followers = ["n1", "n2", "n3"].into_iter().filter(|name| *name != leader);
     let followers: Vec<_> = followers.map(|name| cluster.process(name).pid()).collect();

@@ -17,7 +17,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The expiry of a lease is recorded this long after its last renewal. Until then, a new leader
 /// grants the full TTL again.
-const RECORD_AFTER_MS: u64 = 3_000;
+///
+/// The renewal of a recorded lease waits for a commit, and so do the renewals behind it on its stream. So
+/// this is longer than the usual intervals of clients. It is also the interval of etcd's checkpoints.
+const RECORD_AFTER_MS: u64 = 300_000;
 /// The pause after a failed command.
 const RETRY_PAUSE_MS: u64 = 100;
 
@@ -69,6 +72,8 @@ pub struct NumberedCommand {
 pub struct Lessor {
     term: u64,
     options: LessorOptions,
+    /// See [`RECORD_AFTER_MS`].
+    record_after_ms: u64,
     began_at_ms: u64,
     /// The latest time that the caller has passed, and the lease clock at that time.
     called_at_ms: u64,
@@ -93,8 +98,8 @@ pub struct Lessor {
     commands: u64,
     checkpoint_at_ms: u64,
     checkpoint_clock_ms: u64,
-    /// How long the last two applied checkpoints took. One that is slow shows a stall, and two show slow disks.
-    checkpoints_took_ms: [u64; 2],
+    /// How long the last two applied commands took. One that is slow shows a stall, and two show slow disks.
+    commands_took_ms: [u64; 2],
     /// Limits the checkpoints for which renewals wait.
     release_pace: Pace,
     /// Limits the commands that end leases, and delays them after a stall.
@@ -172,6 +177,7 @@ impl Lessor {
         let mut lessor = Self {
             term,
             options,
+            record_after_ms: RECORD_AFTER_MS,
             began_at_ms: now_ms,
             called_at_ms: now_ms,
             clock_ms,
@@ -186,7 +192,7 @@ impl Lessor {
             commands: 0,
             checkpoint_at_ms: now_ms,
             checkpoint_clock_ms: clock_ms,
-            checkpoints_took_ms: [0; 2],
+            commands_took_ms: [0; 2],
             release_pace: Pace::new(CHECKPOINT_INTERVAL_MS, CHECKPOINT_CREDIT_MS),
             expire_pace: Pace::new(EXPIRE_INTERVAL_MS, EXPIRE_CREDIT_MS),
             in_flight_max: IN_FLIGHT_RANGE.0,
@@ -202,7 +208,7 @@ impl Lessor {
                 managed.deadline_ms = expiry_ms.max(clock_ms.saturating_add(options.grace_ms));
                 managed.record = Record::Written;
             }
-            managed.timer_ms = Some(managed.next_timer_ms());
+            managed.timer_ms = Some(managed.next_timer_ms(RECORD_AFTER_MS));
             (lease.grant.id, managed)
         };
         let managed: BTreeMap<i64, Managed> = leases.iter().map(manage).collect();
@@ -210,6 +216,16 @@ impl Lessor {
         lessor.timers = managed.iter().filter_map(timer).collect();
         lessor.leases = managed;
         lessor
+    }
+
+    /// Records expiries after three seconds, like release 0.1.5. Simulations of a minute then reach the records.
+    pub(crate) fn recording_early(mut self) -> Self {
+        self.record_after_ms = 3_000;
+        let ids: Vec<i64> = self.leases.keys().copied().collect();
+        for id in ids {
+            self.schedule(id);
+        }
+        self
     }
 
     /// The term with which it took over.
@@ -342,6 +358,10 @@ impl Lessor {
             self.failing_since_ms = None;
             self.failing_clock_ms = None;
             self.confirmed_clock_ms = self.confirmed_clock_ms.max(command.clock_ms);
+            // Concurrent commands count once, because one stall delays them all.
+            if self.in_flight.is_empty() {
+                self.commands_took_ms = [self.commands_took_ms[1], now_ms - command.proposed_at_ms];
+            }
         } else {
             self.failing_since_ms.get_or_insert(command.proposed_at_ms);
             self.failing_clock_ms.get_or_insert(command.clock_ms);
@@ -349,10 +369,6 @@ impl Lessor {
         }
         match command.content {
             Content::Checkpoint(records) => {
-                if is_applied {
-                    self.checkpoints_took_ms =
-                        [self.checkpoints_took_ms[1], now_ms - command.proposed_at_ms];
-                }
                 for (grant, expiry_ms) in records {
                     self.on_checkpoint(grant, expiry_ms.is_some(), is_applied);
                 }
@@ -420,7 +436,7 @@ impl Lessor {
     fn clock_stops_at_ms(&self) -> u64 {
         let oldest_ms = self.in_flight.values().next().map(|oldest| oldest.proposed_at_ms);
         let since_ms = oldest_ms.into_iter().chain(self.failing_since_ms).min();
-        let [earlier_ms, later_ms] = self.checkpoints_took_ms;
+        let [earlier_ms, later_ms] = self.commands_took_ms;
         since_ms.map_or(u64::MAX, |since_ms| since_ms + STALL_MS + earlier_ms.min(later_ms))
     }
 
@@ -430,7 +446,7 @@ impl Lessor {
             self.timers.remove(&(timer_ms, id));
         }
         if !lease.is_expiring {
-            let timer_ms = lease.next_timer_ms();
+            let timer_ms = lease.next_timer_ms(self.record_after_ms);
             lease.timer_ms = Some(timer_ms);
             self.timers.insert((timer_ms, id));
         }
@@ -452,7 +468,9 @@ impl Lessor {
                 self.due.push_back(id);
                 continue;
             }
-            if lease.record == Record::Absent && lease.next_timer_ms() <= self.clock_ms {
+            if lease.record == Record::Absent
+                && lease.next_timer_ms(self.record_after_ms) <= self.clock_ms
+            {
                 lease.record = Record::Wanted;
                 self.to_record.insert(id);
             }
@@ -473,10 +491,10 @@ impl Managed {
     }
 
     /// When it expires, or its expiry must be recorded.
-    fn next_timer_ms(&self) -> u64 {
+    fn next_timer_ms(&self, record_after_ms: u64) -> u64 {
         match self.record {
             Record::Absent => {
-                self.deadline_ms.min(self.renewed_at_ms.saturating_add(RECORD_AFTER_MS))
+                self.deadline_ms.min(self.renewed_at_ms.saturating_add(record_after_ms))
             }
             Record::Wanted | Record::Written | Record::Removing => self.deadline_ms,
         }

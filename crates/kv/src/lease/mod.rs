@@ -9,7 +9,7 @@
 //!
 //! A renewal usually changes only the lessor of the leader. A new leader does not know it, so it
 //! grants a lease its full TTL again. That is never too early, but it could be a whole TTL too
-//! late. So the expiry of a lease that was not renewed for a few seconds is *recorded* in the
+//! late. So the expiry of a lease that was not renewed for five minutes is *recorded* in the
 //! table ([`Checkpoint`]), and a new leader continues from there. The next renewal of that lease
 //! must first remove the record, which takes a log entry that many leases share.
 //!

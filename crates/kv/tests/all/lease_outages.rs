@@ -6,6 +6,7 @@
 
 use crate::random::Random;
 use crate::support::apply;
+use driftless_kv::internal::recording_early;
 use driftless_kv::lease::{
     LeaseChanges, LeaseCommand, Lessor, LessorOptions, NumberedCommand, Renewal,
 };
@@ -75,7 +76,9 @@ struct World {
 fn take_over(store: &mut Store, term: u64, at_ms: u64) -> (Lessor, LeaseChanges) {
     apply(store, Command::Lease(LeaseCommand::TakeOver { term })).unwrap();
     let managed = store.reader().manage_leases(term).unwrap();
-    (Lessor::new(term, &managed.leases, managed.clock_ms, at_ms, OPTIONS), managed.changes)
+    let lessor = Lessor::new(term, &managed.leases, managed.clock_ms, at_ms, OPTIONS);
+    // A lease without a record would only start again with its full TTL.
+    (recording_early(lessor), managed.changes)
 }
 
 impl World {
@@ -271,10 +274,13 @@ fn a_lease_ends_although_the_leader_changes_every_three_seconds() {
 /// Commits stay slow, while one client renews its lease and another one has died.
 #[test]
 fn a_lease_ends_however_long_the_commands_of_the_lessor_take() {
-    for seed in 0..300 {
+    for seed in 0..600 {
         let mut world = World::new(seed);
         let grace_ms = world.random.pick(&[2_000, 7_500]);
         world.lessor = Lessor::new(1, &[], 0, 0, LessorOptions { grace_ms, ..OPTIONS });
+        if seed % 2 == 1 {
+            world.lessor = recording_early(world.lessor);
+        }
         let slowest_ms = 1_000 + world.random.below(5_000);
         let spread_ms = world.random.pick(&[1, slowest_ms / 2, slowest_ms]);
         let ttl_ms = world.random.pick(&[10_000, 60_000]);

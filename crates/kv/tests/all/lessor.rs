@@ -1,6 +1,7 @@
 //! The lessor of one leader, step by step.
 
 use driftless_kv::Command;
+use driftless_kv::internal::recording_early;
 use driftless_kv::lease::{
     Checkpoint, Expire, GrantId, LeaseChange, LeaseClock, LeaseCommand, LeaseState, Lessor,
     LessorOptions, NumberedCommand, Renewal,
@@ -17,9 +18,9 @@ fn granted(lessor: &mut Lessor, id: i64, ttl: i64, now_ms: u64) {
     lessor.on_change(LeaseChange::Granted { grant: grant(id), ttl }, now_ms);
 }
 
-/// A lessor without leases that began at time 0, at time 2,000.
+/// A lessor without leases that began at time 0, at time 2,000. It records expiries after three seconds.
 fn lessor() -> Lessor {
-    let mut lessor = Lessor::new(1, &[], 0, 0, OPTIONS);
+    let mut lessor = recording_early(Lessor::new(1, &[], 0, 0, OPTIONS));
     assert_eq!(run(&mut lessor, 0, 2_000), []);
     lessor
 }
@@ -175,6 +176,17 @@ fn the_expiry_of_an_idle_lease_is_recorded_until_it_is_renewed() {
     assert_eq!(run(&mut lessor, 14_310, 20_000).len(), 1);
     lessor.on_change(LeaseChange::Ended(grant(1)), 20_000);
     assert_eq!(run(&mut lessor, 20_000, 60_000), [], "there is nothing to record");
+}
+
+#[test]
+fn an_expiry_is_recorded_five_minutes_after_the_last_renewal() {
+    let mut lessor = Lessor::new(1, &[], 0, 0, OPTIONS);
+    granted(&mut lessor, 1, 3_600, 0);
+    assert_eq!(run(&mut lessor, 0, 299_000), []);
+    assert_eq!(lessor.renew(1, 299_000), Renewal::Renewed { ttl: 3_600 });
+    let commands = run(&mut lessor, 299_000, 600_000);
+    let [(599_000, record)] = &commands[..] else { panic!("{commands:?}") };
+    assert_eq!(records(record), [(grant(1), Some(3_902_602))]);
 }
 
 #[test]

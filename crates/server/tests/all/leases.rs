@@ -3,7 +3,7 @@
 use crate::local_backend::LocalBackend;
 use crate::support::{Server, put_request, range_request, start, start_on};
 use driftless_kv::Command;
-use driftless_kv::lease::LeaseCommand;
+use driftless_kv::lease::{Checkpoint, GrantId, LeaseCommand};
 use driftless_server::pb::{self, client::LeaseClient};
 use driftless_server::{Backend, ConnectionLimits, Limits};
 use std::time::Duration;
@@ -183,13 +183,19 @@ async fn a_renewal_counts_from_its_arrival() {
 #[tokio::test]
 async fn the_ttl_of_a_renewal_does_not_include_the_wait_for_a_command() {
     let server = start().await;
-    server.grant(7, 10).await;
-    while server.backend.reader().lease(7).unwrap().expiry_ms.is_none() {
-        sleep(Duration::from_millis(20)).await;
-    }
+    let records = vec![(GrantId { id: 7, number: 1 }, Some(10_000))];
+    let of_earlier_leader = [
+        LeaseCommand::TakeOver { term: 1 },
+        LeaseCommand::Grant { id: 7, ttl: 10 },
+        LeaseCommand::Checkpoint(Checkpoint { term: 1, clock_ms: 1, records }),
+    ];
+    server.backend.apply_now(&of_earlier_leader.map(Command::Lease));
+    assert_eq!(time_to_live(&server, 7).await.granted_ttl, 10);
+    assert!(server.backend.reader().lease(7).unwrap().expiry_ms.is_some());
     server.backend.set_quorum_time(Duration::from_secs(1));
     let mut stream = KeepAlive::open(server.leases()).await;
     assert_eq!(stream.renew(7).await, 10);
+    assert_eq!(server.backend.reader().lease(7).unwrap().expiry_ms, None);
     server.backend.set_quorum_time(Duration::ZERO);
     let left = time_to_live(&server, 7).await.ttl;
     assert!(left >= 8, "{left}");

@@ -4,6 +4,7 @@
 //! simulation. When it ends is decided by the clocks of the leaders, which drift. If a client stops renewing its
 //! lease, the leader must revoke the lease, however slowly its commands are committed.
 
+use driftless_kv::internal::recording_early;
 use driftless_kv::lease::{LeaseChanges, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Reader, Reply, Response};
 use driftless_sim::node::raft::NodeId;
@@ -296,6 +297,8 @@ impl MemberLeases {
             && let Some(managed) = reader.manage_leases(term)
         {
             let lessor = Lessor::new(term, &managed.leases, managed.clock_ms, now_ms, options);
+            // No lease of a run is old enough for a record, so the lessors of odd terms record early.
+            let lessor = if term % 2 == 1 { recording_early(lessor) } else { lessor };
             self.lessor = Some((lessor, managed.changes));
             self.abandoned_ms.clear();
         }

@@ -1,14 +1,14 @@
 //! The commands of the lessor: when the next one is due, what it contains, and what its result changes.
 
-use super::{Content, InFlight, Lessor, Managed, RECORD_AFTER_MS, Record, STALL_MS};
+use super::{Content, InFlight, Lessor, Managed, Record, STALL_MS};
 use crate::lease::command::{Checkpoint, Expire, GrantId};
 use std::collections::BTreeMap;
 
 /// Expiries are collected for this time, and recorded with one command.
 const RECORD_INTERVAL_MS: u64 = 1_000;
 /// While expiries are recorded, the lease clock is replicated at least this often. A new leader continues
-/// from the last value, so a recorded lease gains no more by an election than one without a record.
-const CLOCK_INTERVAL_MS: u64 = RECORD_AFTER_MS + RECORD_INTERVAL_MS;
+/// from the last value, so a recorded lease gains at most this time by an election.
+const CLOCK_INTERVAL_MS: u64 = 4_000;
 /// The time between two checkpoints under load. Renewals that need one share it.
 pub(super) const CHECKPOINT_INTERVAL_MS: u64 = 100;
 /// After this time without renewals that need a checkpoint, the next ones do not wait for each other.
