@@ -203,17 +203,19 @@ async fn stream<B: Backend>(
     let droppable_for = calls::droppable_for(route.method);
     let forward = async move {
         let mut has_begun = false;
-        // If the client has gone, the whole call ends.
-        while let Some(frame) = frames.recv().await
-            && let Ok(room) = parts.reserve().await
-        {
-            meter.sent(&frame);
-            let text = response_text(route.response, frame, ["{\"result\":", "}\n"]).await?;
-            room.send(Part::Text(
-                services.budget().hold(budget::Kind::Stream, text),
-                droppable_for,
-            ));
-            has_begun = true;
+        while let Some(buffer) = frames.recv().await {
+            meter.sent(&buffer);
+            // Each response is a chunk of its own, because some clients decode each chunk as one object.
+            for frame in split_frames(buffer) {
+                // If the client has gone, the whole call ends.
+                let Ok(room) = parts.reserve().await else { return Ok(has_begun) };
+                let text = response_text(route.response, frame, ["{\"result\":", "}\n"]).await?;
+                room.send(Part::Text(
+                    services.budget().hold(budget::Kind::Stream, text),
+                    droppable_for,
+                ));
+                has_begun = true;
+            }
         }
         Ok::<bool, Status>(has_begun)
     };
@@ -235,21 +237,19 @@ async fn stream<B: Backend>(
     }
 }
 
-/// Framed responses as JSON, each between two texts.
+/// A framed response as JSON, between two texts.
 async fn response_text(
     message: &'static Message,
-    frames: Bytes,
+    frame: Bytes,
     [before, after]: [&'static str; 2],
 ) -> Result<Bytes, Status> {
-    let is_long = frames.len() > LONG_BYTES;
+    let is_long = frame.len() > LONG_BYTES;
     let convert = move || {
-        let mut text = String::with_capacity(2 * frames.len());
-        for frame in split_frames(frames) {
-            text.push_str(before);
-            let converted = to_json(message, &frame[PREFIX_BYTES..], &mut text);
-            converted.map_err(|_| MALFORMED_RESPONSE)?;
-            text.push_str(after);
-        }
+        let mut text = String::with_capacity(2 * frame.len());
+        text.push_str(before);
+        let converted = to_json(message, &frame[PREFIX_BYTES..], &mut text);
+        converted.map_err(|_| MALFORMED_RESPONSE)?;
+        text.push_str(after);
         Ok(text.into())
     };
     if is_long { off_thread(convert).await? } else { convert() }

@@ -447,3 +447,22 @@ async fn transactions_nest_as_deep_as_documented() {
         assert_eq!(answer.is_ok(), is_accepted, "{depth}");
     }
 }
+
+/// etcd3gw, the client of OpenStack, decodes each chunk as one object.
+#[tokio::test]
+async fn each_response_of_a_stream_is_one_chunk() {
+    let server = start().await;
+    server.put("k", "v").await;
+    let body = r#"{"create_request":{"key":"aw==","start_revision":1}}"#;
+    let head = format!("POST /v3/watch HTTP/1.1\r\nHost: x\r\nContent-Length: {}", body.len());
+    let mut stream = TcpStream::connect(server.address).await.unwrap();
+    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+    let mut response = String::new();
+    while !(response.contains("events") && response.ends_with("\r\n")) {
+        response.push(stream.read_u8().await.unwrap().into());
+    }
+    let (_, body) = response.split_once("\r\n\r\n").unwrap();
+    let chunks = body.split("\r\n").skip(1).step_by(2);
+    let objects: Vec<Value> = chunks.map(|chunk| serde_json::from_str(chunk).unwrap()).collect();
+    assert_eq!(objects.len(), 2, "{response}");
+}
