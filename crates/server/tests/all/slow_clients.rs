@@ -156,6 +156,21 @@ async fn unread_lists_do_not_keep_a_store_at_its_quota() {
 }
 
 #[tokio::test]
+async fn the_keys_of_an_unread_list_fail_no_write_that_fits_the_quota() {
+    let limits = Limits { quota_bytes: 4 * MIB as u64, ..Limits::default() };
+    let server = start_with(limits, ConnectionLimits::default()).await;
+    fill(&server, 3, MIB);
+    let client = connect(&server, 65_535, 1 << 30).await;
+    let _unread = open(&client, RANGE, encode(&range_request("k", "l"))).await;
+    delete_and_compact(&server).await;
+    for _ in 0..4 {
+        server.put("burst", &"v".repeat(MIB)).await;
+    }
+    let refusal = server.kv().put(put_request("beyond", "")).await.unwrap_err();
+    assert_eq!(refusal.message(), Status::NO_SPACE.message);
+}
+
+#[tokio::test]
 async fn a_slow_snapshot_ends_only_when_it_keeps_a_full_store_from_being_compacted() {
     let limits = Limits { quota_bytes: 10 * MIB as u64, ..Limits::default() };
     let server = start_with(limits, ConnectionLimits::default()).await;

@@ -198,7 +198,7 @@ impl<B: Backend> Kv<B> {
         let bytes = message.len();
         let put = convert::put(decode(message)?)?;
         self.check_size(bytes)?;
-        self.member.check_quota()?;
+        self.member.check_quota().await?;
         match self.write(store, &Command::Put(put), bytes, holder, call).await? {
             Response::Put(response) => {
                 let header = self.member.header(response.revision);
@@ -253,7 +253,7 @@ impl<B: Backend> Kv<B> {
         if !txn.is_read_only() {
             self.check_size(bytes)?;
             if txn.puts() {
-                self.member.check_quota()?;
+                self.member.check_quota().await?;
             }
             return match self.write(store, &Command::Txn(txn), bytes, holder, call).await? {
                 Response::Txn(response) => {

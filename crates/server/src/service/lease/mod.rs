@@ -50,7 +50,7 @@ impl<B: Backend> Leases<B> {
         call: Call,
     ) -> Result<pb::LeaseGrantResponse, Status> {
         self.member.wait_for_version(STORE_VERSION, call, Status::LEASES_NOT_AGREED).await?;
-        self.member.check_quota()?;
+        self.member.check_quota().await?;
         if request.ttl > TTL_MAX {
             return Err(Status::LEASE_TTL_TOO_LARGE);
         }

@@ -47,7 +47,7 @@ impl<B: Backend> Maintenance<B> {
             StandbyCommand::Users(table) => {
                 Arc::make_mut(table).replace_token_key(new_token_key()?);
             }
-            StandbyCommand::Change(_) => self.member.check_quota()?,
+            StandbyCommand::Change(_) => self.member.check_quota().await?,
             _ => {}
         }
         match self.member.propose(store, &Command::Standby(command), call).await? {

@@ -10,6 +10,7 @@ use crate::metrics::{MemberCondition, OutOfSpace};
 use crate::status::Status;
 use driftless_api as pb;
 use driftless_kv::AlarmKind;
+use driftless_kv::internal::release_ranges;
 use std::collections::BTreeSet;
 
 /// The name of an active alarm in etcd's messages and metrics.
@@ -26,9 +27,18 @@ impl<B: Backend> LocalMember<B> {
         }
     }
 
-    /// Returns an error if the store has reached its quota.
-    pub(crate) fn check_quota(&self) -> Result<(), Status> {
-        if self.is_at_quota() { Err(Status::NO_SPACE) } else { Ok(()) }
+    /// Returns an error if the store has reached its quota. Compacted revisions are removed first, also if a slow
+    /// range still reads them.
+    pub(crate) async fn check_quota(&self) -> Result<(), Status> {
+        let reader = self.backend().reader();
+        while self.is_at_quota() {
+            release_ranges(reader, 0);
+            if !reader.sweep() && self.is_at_quota() {
+                return Err(Status::NO_SPACE);
+            }
+            tokio::task::yield_now().await;
+        }
+        Ok(())
     }
 
     fn is_at_quota(&self) -> bool {
