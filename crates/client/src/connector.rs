@@ -221,7 +221,9 @@ fn channel_builder(
         .http2_keep_alive_interval(KEEPALIVE)
         .keep_alive_timeout(KEEPALIVE)
         .initial_stream_window_size(1 << 20)
-        .initial_connection_window_size(4 << 20);
+        // Only the windows of the streams limit the unread data. The crate `h2` closes the connection if its small unread
+        // frames, at 256 bytes each, exceed half of this window.
+        .initial_connection_window_size(1 << 30);
     Ok(builder)
 }
 

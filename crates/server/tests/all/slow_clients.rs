@@ -13,7 +13,8 @@ use crate::budget::{MIB, fill, open, read, used_bytes, wait_until};
 use crate::gateway::post;
 use crate::http2::{call, connect};
 use crate::support::{
-    MEMBER, Server, put_request, range_request, start, start_with, watch_request,
+    MEMBER, Server, WatchStream, put_command, put_request, range_request, start, start_with,
+    watch_request,
 };
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -330,4 +331,25 @@ async fn writes_continue_while_a_watcher_falls_behind() {
     assert!(read(&mut stalled, 20 * MIB).await.unwrap() >= 20 * MIB);
     wait_until("the watcher has caught up", || server.metric(LAGGING) == "0").await;
     assert_eq!(server.metric("driftless_writes_delayed_for_watchers_total"), "0");
+}
+
+#[tokio::test]
+async fn our_client_keeps_its_connection_while_many_small_events_are_unread() {
+    const EVENTS: usize = 12_000;
+    let server = start().await;
+    let endpoint = driftless_client::Endpoint::local(server.address.port());
+    let channel = driftless_client::connect(&endpoint, Duration::from_secs(60)).await.unwrap();
+    let mut watch = WatchStream::open(&channel, false).await.unwrap();
+    watch.create(watch_request("k", "")).await;
+    assert!(watch.next().await.created);
+    for _ in 0..EVENTS {
+        server.backend.apply_now(&[put_command("k", "")]);
+        // The event is sent in a frame of its own.
+        tokio::task::yield_now().await;
+    }
+    let mut received = 0;
+    while received < EVENTS {
+        received += watch.events().await.len();
+    }
+    assert_eq!(received, EVENTS);
 }
