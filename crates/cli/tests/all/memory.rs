@@ -117,9 +117,22 @@ async fn get(client: &SendRequest<Bytes>, key: &'static str) -> Call {
 }
 
 async fn watch(client: &SendRequest<Bytes>, key: &str, start_revision: i64) -> Messages {
-    let key = key.to_owned().into();
-    let create =
-        pb::WatchCreateRequest { key, start_revision, prev_kv: true, ..Default::default() };
+    watch_range(client, key, "", start_revision).await
+}
+
+async fn watch_range(
+    client: &SendRequest<Bytes>,
+    key: &str,
+    range_end: &str,
+    start_revision: i64,
+) -> Messages {
+    let create = pb::WatchCreateRequest {
+        key: key.to_owned().into(),
+        range_end: range_end.to_owned().into(),
+        start_revision,
+        prev_kv: true,
+        ..Default::default()
+    };
     let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
     let watch = call(client, "Watch/Watch", encode(&pb::WatchRequest { request_union }), false);
     let mut messages = watch.await.messages().await.unwrap();
@@ -273,4 +286,59 @@ async fn incomplete_requests_are_taken_back() {
     let peak = member.peak_bytes();
     println!("peak: {} MB", peak / MB);
     assert!(peak < formula(MB, 2, 1_500), "{peak}");
+}
+
+/// Without the queue of long reads, all lists would be built at once. Without the budget, all would be kept.
+#[tokio::test]
+#[ignore = "long: .ci/run runs it"]
+async fn unread_sorted_lists_stay_within_the_formula() {
+    let member = Member::start();
+    let client = member.connect().await;
+    for key in 0..25 {
+        put(&client, &format!("k{key}"), MB).await;
+    }
+    let sort_order = pb::SortOrder::Descend as i32;
+    let sorted = pb::RangeRequest {
+        key: "k".into(),
+        range_end: "l".into(),
+        sort_order,
+        ..Default::default()
+    };
+    let mut lists = JoinSet::new();
+    for _ in 0..100 {
+        lists.spawn(call(&client, "KV/Range", encode(&sorted), true).await.messages());
+    }
+    // The budget has room for eleven, so the others get the memory of stalled ones.
+    let mut unread = Vec::new();
+    while unread.len() < 55 {
+        unread.push(lists.join_next().await.unwrap().unwrap().unwrap());
+    }
+    let peak = member.peak_bytes();
+    println!("peak: {} MB", peak / MB);
+    assert!(peak < formula(25 * MB, 1, 100), "{peak}");
+}
+
+/// Each stream needs its own copy of a revision with many small events.
+#[tokio::test]
+#[ignore = "long: .ci/run runs it"]
+async fn stalled_watchers_of_a_large_revision_stay_within_the_formula_and_another_is_served() {
+    const KEYS: usize = 600;
+    let member = Member::start();
+    let client = member.connect().await;
+    for key in 0..KEYS {
+        put(&client, &format!("k{key}"), 15_000).await;
+    }
+    let delete = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let delete = call(&client, "KV/DeleteRange", encode(&delete), true).await;
+    let deleted: pb::DeleteRangeResponse = delete.messages().await.unwrap().next().await.unwrap();
+    let revision = deleted.header.unwrap().revision;
+    let mut stalled = Vec::new();
+    for _ in 0..150 {
+        stalled.push(watch_range(&client, "k", "l", revision).await);
+    }
+    let mut reading = watch_range(&member.connect().await, "k", "l", revision).await;
+    assert_eq!(reading.next::<pb::WatchResponse>().await.unwrap().events.len(), KEYS);
+    let peak = member.peak_bytes();
+    println!("peak: {} MB", peak / MB);
+    assert!(peak < formula(9 * MB, 2, 151), "{peak}");
 }

@@ -20,6 +20,7 @@ mod locks;
 mod long_run;
 mod maintenance;
 mod range_stream;
+mod request_floods;
 mod slow_clients;
 mod stop;
 mod support;
