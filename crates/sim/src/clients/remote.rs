@@ -261,6 +261,8 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             let timeout_us = cluster.plan.settle_us;
             client.last_call = Some(client.submitted);
             client.submit(now, Wish::Query(Bytes::new()), timeout_us, *acknowledged);
+            // A call that opens one session after another must end early enough for the logs to come to rest.
+            let timeout_us = if self.are_sessions_too_short { timeout_us / 3 } else { timeout_us };
             return client.submit(now, Wish::Call(app.command(random)), timeout_us, *acknowledged);
         }
         let calls = if random.chance(1, 150) { 80 } else { random.between(1, 3) };
