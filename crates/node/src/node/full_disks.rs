@@ -10,6 +10,12 @@ use driftless_raft::internal::woke_at;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Time};
 use std::cmp::Reverse;
 
+/// After this many election timeouts, the others have elected another leader, if they can.
+const ELECTION_TIMEOUTS: u64 = 2;
+/// A successor may need this many to store its own vote. A full member with a faster disk would otherwise win
+/// the next term first, and hand over again.
+const SUCCESSOR_TIMEOUTS: u64 = 5;
+
 impl Node {
     /// Sets the function that recognises commands that free space, such as deletions. These
     /// commands are replicated while disks are nearly full. To be called before the first event.
@@ -93,9 +99,10 @@ impl Node {
     pub(super) fn manage_full_disks(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let now = moment.now;
         if self.raft.role() != Role::Leader {
-            let pause_us = 2 * self.options.raft.election_timeout_us;
-            // By then, the others have elected another leader, if they can.
-            if self.storage.space.not_leading(now, pause_us) {
+            if self.storage.space.was_handing_over(now) {
+                self.yield_for(SUCCESSOR_TIMEOUTS, moment, actions);
+            }
+            if self.storage.space.not_leading(now) {
                 self.allow_leading(moment, actions);
             }
             return;
@@ -164,9 +171,15 @@ impl Node {
         if self.storage.space.is_blocked_too_long(now, is_blocked.then_some(committed))
             && members.is_quorum(|id| id != self.raft.id() && self.peers.reaches(id))
         {
-            self.storage.space.begin_yielding(now);
-            self.step(moment, Input::DiskStalled, actions);
+            self.yield_for(ELECTION_TIMEOUTS, moment, actions);
         }
+    }
+
+    /// Leaves the leadership to others for this many election timeouts.
+    fn yield_for(&mut self, timeouts: u64, moment: Moment, actions: &mut Vec<Action>) {
+        let pause_us = timeouts * self.options.raft.election_timeout_us;
+        self.storage.space.yield_until(moment.now.after(pause_us));
+        self.step(moment, Input::DiskStalled, actions);
     }
 
     /// Discards the entries of a received append that do not fit into this member's log, and

@@ -92,8 +92,8 @@ pub(crate) struct LogSpace {
     /// The commit index of a leader whose entries wait because no quorum has space for them, and
     /// since when.
     blocked_since: Option<(Index, Time)>,
-    /// When this member gave up its leadership for that reason.
-    yielded_at: Option<Time>,
+    /// Until when this member leaves the leadership to others.
+    yields_until: Option<Time>,
 }
 
 /// The size of the entries that may be handed to the log now, in one record.
@@ -291,19 +291,24 @@ impl LogSpace {
         }
     }
 
-    /// This member gives up leadership because entries are blocked.
-    pub(crate) fn begin_yielding(&mut self, now: Time) {
-        self.yielded_at = Some(now);
+    /// Whether this member has led until now, and has recently tried to hand over.
+    pub(crate) fn was_handing_over(&self, now: Time) -> bool {
+        self.full_leader_since.is_some() && now < self.hand_over_at
+    }
+
+    /// This member gives up leadership, because entries are blocked or its own disk is nearly full.
+    pub(crate) fn yield_until(&mut self, until: Time) {
+        self.yields_until = Some(until);
     }
 
     pub(crate) fn is_yielding(&self) -> bool {
-        self.yielded_at.is_some()
+        self.yields_until.is_some()
     }
 
-    /// This member does not lead. Returns true once, when it has yielded for `pause_us`.
-    pub(crate) fn not_leading(&mut self, now: Time, pause_us: u64) -> bool {
+    /// This member does not lead. Returns true once, when it stops yielding.
+    pub(crate) fn not_leading(&mut self, now: Time) -> bool {
         (self.full_leader_since, self.blocked_since) = (None, None);
-        self.yielded_at.take_if(|at| now.since(*at) >= pause_us).is_some()
+        self.yields_until.take_if(|until| now >= *until).is_some()
     }
 }
 

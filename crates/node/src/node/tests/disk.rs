@@ -13,6 +13,7 @@ use crate::storage::log_space::FullDisks;
 use crate::{Node, StartError};
 use driftless_log::{Identity, Recovered, Room};
 use driftless_machine::{AppliedPosition, Durable};
+use driftless_raft::Role;
 use driftless_raft::{
     Change, GroupId, HardState, LogTerms, Membership, Moment, NodeId, Term, TermRange, Time,
 };
@@ -195,6 +196,23 @@ fn a_leader_with_a_full_disk_hands_over_to_a_member_with_space() {
     }
     assert_ne!(cluster.leader(), full);
     assert!(full_disks(&cluster, full).members.contains(&NodeId(full)), "it is still full");
+}
+
+/// A successor that is cut off looks like one whose disk is slow.
+#[test]
+fn a_full_member_gives_its_successor_time_and_then_campaigns_again() {
+    let mut cluster = elected(3, options);
+    let full = cluster.leader();
+    let role = |cluster: &Cluster| cluster.members[&full].node.as_ref().unwrap().status().role;
+    set_room(&mut cluster, [full], NEARLY_FULL);
+    cluster.run_until(|cluster| role(cluster) != Role::Leader);
+    let handed_over_at = cluster.now;
+    for id in (1..=3).filter(|id| *id != full) {
+        cluster.crash(id);
+    }
+    cluster.run_until(|cluster| role(cluster) == Role::PreCandidate);
+    let timeouts = (cluster.now - handed_over_at) / options(NodeId(full)).raft.election_timeout_us;
+    assert!((5..10).contains(&timeouts), "{timeouts}");
 }
 
 #[test]
