@@ -138,8 +138,8 @@ impl LastRequests {
                 let can_lead = |id: &NodeId| {
                     *id != leader.id() && !cluster.lasting.disk_us.contains_key(&host_of(*id))
                 };
-                Self::Transfer(voters.find(can_lead).unwrap_or(leader.id()))
-                    .next(cluster, group, leader)
+                let target = voters.find(can_lead).filter(|_| !has_faster_rival(cluster, leader));
+                Self::Transfer(target.unwrap_or(leader.id())).next(cluster, group, leader)
             }
             Self::Transfer(to) if to == leader.id() || !membership.may_lead(to) => {
                 let is_spare = |id: &NodeId| {
@@ -154,4 +154,13 @@ impl LastRequests {
             _ => self,
         }
     }
+}
+
+/// Whether the target of a transfer may need the vote of a slow disk, while another candidate can win sooner with
+/// the vote of a member that does not work.
+fn has_faster_rival(cluster: &Cluster<'_, impl StateMachine>, leader: &Raft) -> bool {
+    let is_fast = |id| !cluster.lasting.disk_us.contains_key(&host_of(id));
+    let membership = leader.membership();
+    !membership.is_quorum(|id| is_fast(id) && works(cluster, host_of(id)))
+        && membership.is_quorum(|id| is_fast(id) && !cluster.lasting.is_dead(host_of(id)))
 }
