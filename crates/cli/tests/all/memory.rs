@@ -291,7 +291,7 @@ async fn incomplete_requests_are_taken_back() {
 /// Without the queue of long reads, all lists would be built at once. Without the budget, all would be kept.
 #[tokio::test]
 #[ignore = "long: .ci/run runs it"]
-async fn unread_sorted_lists_stay_within_the_formula() {
+async fn unread_sorted_lists_hold_the_budget_and_two_responses_for_each_core() {
     let member = Member::start();
     let client = member.connect().await;
     for key in 0..25 {
@@ -310,12 +310,13 @@ async fn unread_sorted_lists_stay_within_the_formula() {
     }
     // The budget has room for eleven, so the others get the memory of stalled ones.
     let mut unread = Vec::new();
-    while unread.len() < 55 {
+    while unread.len() < 25 {
         unread.push(lists.join_next().await.unwrap().unwrap().unwrap());
     }
     let peak = member.peak_bytes();
     println!("peak: {} MB", peak / MB);
-    assert!(peak < formula(25 * MB, 1, 100), "{peak}");
+    let cores = std::thread::available_parallelism().unwrap().get();
+    assert!(peak < 450 * MB + cores * 50 * MB, "{peak}");
 }
 
 /// Each stream needs its own copy of a revision with many small events.

@@ -7,13 +7,13 @@
 use super::body::Pieces;
 use super::calls::{self, LONG_BYTES, split_frames};
 use super::limits::ConnectionLimits;
-use super::long_json::LongJson;
+use super::memory::INPUT_FACTOR;
 use super::page::{JSON, Page};
 use crate::backend::Backend;
 use crate::gateway::{Documents, JsonWriter, Message, Route, find_route, to_json, to_protobuf};
 use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
 use crate::metrics::StreamMeter;
-use crate::service::budget::{self, Budget, Holder, UNCOUNTED_BYTES};
+use crate::service::budget::{self, Budget, Charge, UNCOUNTED_BYTES};
 use crate::service::{Call, Reply, Requests, Services, off_thread};
 use crate::status::{Code, Status};
 use bytes::{Buf as _, Bytes, BytesMut};
@@ -41,8 +41,6 @@ const NOT_AN_OBJECT: Status = Status::new(Code::InvalidArgument, "a request must
 const INCOMPLETE: Status =
     Status::new(Code::InvalidArgument, "the request ended within a JSON object");
 const TOO_SLOW: Status = Status::new(Code::DeadlineExceeded, "the request did not arrive in time");
-const STALLED: Status =
-    Status::new(Code::Unavailable, "the request has stalled, and the member needs its memory");
 const MALFORMED_RESPONSE: Status =
     Status::new(Code::Internal, "the response cannot be converted to JSON");
 
@@ -93,7 +91,7 @@ pub(super) fn start<B: Backend>(
         message_bytes: 0,
         progress_timeout: limits.first_word,
         due: None,
-        holder: Arc::clone(services.holder()),
+        budget: Arc::clone(services.budget()),
         long_message: None,
         meter: None,
     };
@@ -302,9 +300,9 @@ struct JsonBody<P> {
     /// How long the client may take for [`PROGRESS_BYTES`] of a message.
     progress_timeout: Duration,
     due: Option<Instant>,
-    holder: Arc<Holder>,
-    /// The current message, if it is longer than [`LONG_BYTES`].
-    long_message: Option<LongJson>,
+    budget: Arc<Budget>,
+    /// Counts the current message, if it is longer than [`LONG_BYTES`].
+    long_message: Option<Charge>,
     /// Counts the messages of a stream.
     meter: Option<Arc<StreamMeter>>,
 }
@@ -341,16 +339,11 @@ impl<P: Pieces> JsonBody<P> {
         loop {
             if let Some(json) = self.documents.next_document().map_err(|_| NOT_AN_OBJECT)? {
                 self.message_bytes = self.documents.len();
-                self.long_message.iter_mut().for_each(LongJson::complete);
                 return Ok(Some(json));
             }
             if self.documents.len() > LONG_BYTES {
-                if self.long_message.is_none() {
-                    // The waiting is not the client's fault.
-                    self.due = None;
-                    self.long_message = Some(LongJson::begin(&self.holder).await);
-                }
-                self.long_message.iter_mut().for_each(|it| it.set_bytes(self.documents.len()));
+                let bytes = INPUT_FACTOR * self.documents.len();
+                self.long_message = Some(self.budget.charge(budget::Kind::Request, bytes));
             }
             match self.next_piece().await? {
                 Some(piece) => self.documents.push(&piece),
@@ -367,15 +360,7 @@ impl<P: Pieces> JsonBody<P> {
             self.body.next_piece().await?
         } else {
             let due = *self.due.get_or_insert_with(|| Instant::now() + self.progress_timeout);
-            let piece = timeout_at(due, self.body.next_piece());
-            let piece = match &mut self.long_message {
-                None => piece.await,
-                Some(long) => tokio::select! {
-                    piece = piece => piece,
-                    () = long.stalled() => return Err(STALLED),
-                },
-            };
-            piece.map_err(|_| TOO_SLOW)??
+            timeout_at(due, self.body.next_piece()).await.map_err(|_| TOO_SLOW)??
         };
         let length = piece.as_ref().map_or(0, Bytes::len);
         let steps = |bytes: usize| bytes / PROGRESS_BYTES;

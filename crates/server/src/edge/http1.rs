@@ -12,7 +12,7 @@ use crate::backend::Backend;
 use crate::grpc::CallMetadata;
 use crate::service::Services;
 use crate::service::auth::Account;
-use crate::service::budget::{Budget, CHECK_INTERVAL, Kind, UNREAD_CHECKS};
+use crate::service::budget::{Budget, CHECK_INTERVAL, Kind, STALLED_CHECKS};
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::HttpMethod;
@@ -109,7 +109,7 @@ pub(super) async fn stalled(
 ) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
-        if output.check() >= UNREAD_CHECKS
+        if output.check() >= STALLED_CHECKS
             && droppable_for.lock().is_some_and(|kind| budget.is_needed(kind))
         {
             return;

@@ -23,24 +23,3 @@ pub(super) const INPUT_FACTOR: usize = 2;
 pub(super) fn idle_bytes(is_encrypted: bool) -> usize {
     CONNECTION_BYTES + if is_encrypted { TLS_BYTES } else { 0 }
 }
-
-/// The progress of a request that is not complete.
-#[derive(Default)]
-pub(super) struct Arrival {
-    /// The bytes since the last check.
-    bytes: usize,
-    slow_checks: u8,
-}
-
-impl Arrival {
-    pub(super) fn add(&mut self, bytes: usize) {
-        self.bytes += bytes;
-    }
-
-    /// To be called once a second. A request is stalled after two seconds with less than 16 KiB each.
-    pub(super) fn is_stalled(&mut self) -> bool {
-        let is_slow = std::mem::take(&mut self.bytes) < 16 << 10;
-        self.slow_checks = if is_slow { self.slow_checks.saturating_add(1) } else { 0 };
-        self.slow_checks >= 2
-    }
-}

@@ -11,7 +11,6 @@ mod http1;
 mod http2;
 mod limits;
 mod listen;
-mod long_json;
 mod memory;
 mod opening;
 mod operator;

@@ -31,8 +31,8 @@ pub(crate) const WRITES_BYTES: usize = 8 << 20;
 /// How often a connection looks for requests and responses that do not move.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A read is stalled if its client has accepted no byte at this many checks in a row.
-pub(crate) const UNREAD_CHECKS: u8 = 10;
+/// A request or a response is stalled if no byte of it has moved at this many checks in a row.
+pub(crate) const STALLED_CHECKS: u8 = 10;
 
 /// The use of memory. Each variant describes the rule that applies while it [is full](Budget::is_full).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,8 +77,6 @@ pub(crate) struct Holder {
     pub(crate) budget: Arc<Budget>,
     /// Only the first call of each of these is in the budget's queue, so connections take turns.
     queues: Queues,
-    /// The places for long requests in JSON. Flow control limits those in gRPC.
-    pub(crate) long_json_requests: Arc<Semaphore>,
     /// See [`WRITES_BYTES`].
     pub(crate) writes: Arc<Semaphore>,
 }
@@ -173,12 +171,7 @@ impl Budget {
 
 impl Holder {
     pub(crate) fn new(budget: Arc<Budget>) -> Self {
-        Self {
-            budget,
-            queues: Queues::default(),
-            long_json_requests: Arc::new(Semaphore::new(4)),
-            writes: Arc::new(Semaphore::new(WRITES_BYTES)),
-        }
+        Self { budget, queues: Queues::default(), writes: Arc::new(Semaphore::new(WRITES_BYTES)) }
     }
 
     /// Waits until this kind has room, and takes `bytes` of it for a response that is still to be built.

@@ -101,7 +101,8 @@ async fn a_connection_has_only_its_share_of_the_queue_of_writes() {
     for (flood, count, share) in [
         (put_request("small", "v"), 5_000, 4_096),
         (put_request("large", &"v".repeat(MIB - 100)), 20, 8),
-        (with_large_response, 100, 8),
+        // These wait for room for their responses instead.
+        (with_large_response, 100, 65),
     ] {
         let hour = Duration::from_secs(3600);
         let limits = Limits { request_timeout: hour, ..Limits::default() };
@@ -120,7 +121,7 @@ async fn a_connection_has_only_its_share_of_the_queue_of_writes() {
         server.backend.set_quorum_time(Duration::ZERO);
         server.put("other", "connection").await;
         assert_eq!((server.backend.most_waiting(), calls.try_join_next().is_none()), (share, true));
-        if share == 8 {
+        if share < 100 {
             // Large writes stay in the queue after their calls were cancelled, and keep the share.
             server.backend.set_quorum_time(hour);
             calls.shutdown().await;

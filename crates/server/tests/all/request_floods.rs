@@ -19,7 +19,9 @@ const CEILING_BYTES: usize = 600 * MIB;
 async fn start_without_commits() -> Server {
     let hour = Duration::from_secs(3600);
     let limits = Limits { request_timeout: hour, ..Limits::default() };
-    let server = start_with(limits, ConnectionLimits::default()).await;
+    let server =
+        start_with(limits, ConnectionLimits { first_word: hour, ..ConnectionLimits::default() })
+            .await;
     server.backend.set_quorum_time(hour);
     server
 }
@@ -83,7 +85,7 @@ fn put(value_bytes: usize) -> Bytes {
 async fn large_requests_of_many_connections_wait_in_their_clients() {
     let server = start_without_commits().await;
     let mut floods = Vec::new();
-    for _ in 0..8 {
+    for _ in 0..7 {
         let mut flood = Flood::send(&server, PUT, 50, &put(MIB), true).await;
         let peak = flood.peak_bytes(&server).await;
         assert!(peak < CEILING_BYTES, "{peak}");
@@ -105,14 +107,14 @@ async fn large_requests_of_one_connection_leave_memory_for_others() {
 /// Flow control cannot delay a request that fits the first window of its stream, or one in JSON.
 #[tokio::test]
 async fn requests_beyond_twice_the_limit_are_refused() {
+    let server = start_without_commits().await;
+    let mut floods = Vec::new();
     let json = Bytes::from(format!("{{\"value\":\"{}", "A".repeat(200_000)));
     for (path, count, body, is_complete) in
-        [(PUT, 7_000, put(60_000), true), (JSON_PUT, 2_000, json, false)]
+        [(PUT, 5_500, put(60_000), true), (JSON_PUT, 400, json, false)]
     {
-        let server = start_without_commits().await;
         let mut flood = Flood::send(&server, path, count, &body, is_complete).await;
         let peak = flood.peak_bytes(&server).await;
-        println!("peak {peak}");
         assert!(peak < CEILING_BYTES, "{peak}");
         let is_refused = || {
             flood
@@ -121,10 +123,11 @@ async fn requests_beyond_twice_the_limit_are_refused() {
                 .is_some_and(|end| end.unwrap() == Some(Reason::REFUSED_STREAM))
         };
         wait_until("a request is refused", is_refused).await;
+        floods.push(flood);
     }
 }
 
-/// Otherwise one client could keep the two rules above in force for all others.
+/// Otherwise one client could keep the budget full, and so limit the requests of all others.
 #[tokio::test]
 async fn stalled_requests_return_their_memory() {
     let server = start_without_commits().await;

@@ -3,7 +3,6 @@
 use crate::edge::body::BodyWriter;
 use crate::edge::calls::StreamCall;
 use crate::edge::gateway::Part;
-use crate::edge::memory::Arrival;
 use crate::edge::page::AllowedOrigin;
 use crate::edge::work::{Sending, UnaryCall, Work};
 use crate::service::budget::Kind;
@@ -45,7 +44,8 @@ pub(super) struct Slot<F> {
 #[derive(Default)]
 pub(super) struct Request {
     pub(super) bytes: usize,
-    pub(super) arrival: Arrival,
+    /// The number of checks since its last byte.
+    pub(super) silent_checks: u8,
 }
 
 pub(super) enum CallState {

@@ -28,9 +28,6 @@ const SMALL_WRITE_BYTES: usize = 2 << 10;
 /// A larger write keeps its share if its call is cancelled.
 const LARGE_WRITE_BYTES: usize = 64 << 10;
 
-/// The least that a write counts whose response is not small.
-const LARGE_RESPONSE_BYTES: usize = 1 << 20;
-
 /// The unit of [`Reader::reads_at_most`], which also counts each key as one.
 const BYTES_PER_KEY: usize = 2 << 10;
 
@@ -48,9 +45,7 @@ impl<B: Backend> Kv<B> {
         call: Call,
     ) -> Result<Response, Status> {
         let response = response_size(store, command);
-        let is_large = response.is_some_and(|size| size != Size::Small);
-        let least = if is_large { LARGE_RESPONSE_BYTES } else { SMALL_WRITE_BYTES };
-        let share = bytes.clamp(least, WRITES_BYTES);
+        let share = bytes.clamp(SMALL_WRITE_BYTES, WRITES_BYTES);
         if share <= LARGE_WRITE_BYTES
             && response.is_none()
             && let Ok(_share) = holder.writes.try_acquire_many(share as u32)
@@ -109,7 +104,7 @@ fn response_size(store: &Reader, command: &Command) -> Option<Size> {
 fn reserved_bytes(size: Size) -> usize {
     match size {
         Size::Small => SMALL_BYTES,
-        Size::Medium => LARGE_RESPONSE_BYTES,
+        Size::Medium => MEDIUM_BYTES,
         Size::Large => 8 * SHARE_OF_ONE_BYTES,
     }
 }

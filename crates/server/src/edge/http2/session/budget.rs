@@ -5,10 +5,10 @@ use super::{BUDGET, Session};
 use crate::backend::Backend;
 use crate::edge::calls::LONG_BYTES;
 use crate::edge::http2::slot::{CallState, Slot, Wakeable};
-use crate::edge::memory::{Arrival, INPUT_FACTOR};
+use crate::edge::memory::INPUT_FACTOR;
 use crate::edge::work::{Answer, Work};
 use crate::service::Services;
-use crate::service::budget::{CHECK_INTERVAL, Charge, Kind, UNCOUNTED_BYTES, UNREAD_CHECKS};
+use crate::service::budget::{CHECK_INTERVAL, Charge, Kind, STALLED_CHECKS, UNCOUNTED_BYTES};
 use crate::status::Code;
 use driftless_http2::internal::check_unread;
 use driftless_http2::{ErrorCode, StreamKey};
@@ -58,7 +58,7 @@ where
             self.refuse(key);
             return false;
         }
-        request.arrival.add(bytes);
+        request.silent_checks = 0;
         self.holdings.is_waiting |= !is_ended;
         self.set_request_bytes(key, held);
         true
@@ -106,11 +106,11 @@ where
             };
             self.set_request_bytes(key, bytes);
             self.holdings.is_waiting |= bytes > 0;
-            let arrival = &mut self.slots[key].request.arrival;
             // Without a window, it is the client that waits.
-            if bytes == 0 || self.connection.receive_window(key) == 0 {
-                *arrival = Arrival::default();
-            } else if arrival.is_stalled()
+            let is_awaited = bytes > 0 && self.connection.receive_window(key) > 0;
+            let checks = &mut self.slots[key].request.silent_checks;
+            *checks = if is_awaited { checks.saturating_add(1) } else { 0 };
+            if *checks >= STALLED_CHECKS
                 && self.holdings.requests.is_some()
                 && self.services.budget().is_full(Kind::Request)
             {
@@ -123,7 +123,7 @@ where
         for (key, checks) in check_unread(&mut self.connection) {
             let Some(kind) = self.slots[key].droppable_for else { continue };
             self.holdings.is_waiting = true;
-            if checks >= UNREAD_CHECKS && self.services.budget().is_needed(kind) {
+            if checks >= STALLED_CHECKS && self.services.budget().is_needed(kind) {
                 self.refuse(key);
             }
         }

@@ -27,9 +27,6 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 /// etcd's watch ID for the whole stream or no watcher.
 const NO_WATCHER: i64 = -1;
 
-/// Maximum number of watchers on a stream.
-const WATCHERS_MAX: usize = 100_000;
-
 /// The approximate size of a response with events and their previous values. Several responses wait for each slow client, so
 /// larger ones would need too much memory.
 const BATCH_BYTES: usize = 64 << 10;
@@ -177,9 +174,6 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         let Some(range) = Range::new(create.key, create.range_end) else {
             return self.refuse(revision, "mvcc: watcher range is empty").await;
         };
-        if self.watchers.len() >= WATCHERS_MAX {
-            return self.refuse(revision, "driftless: too many watchers on this stream").await;
-        }
         let mut reader = None;
         if self.hub.reader().auth_epoch() != 0 {
             let (key, range_end) = range.as_request();
