@@ -44,6 +44,8 @@ pub(crate) struct FinalChecks {
     /// When the last groups were created.
     created_at: WorldTime,
     idle_stage: IdleStage,
+    /// When the checks of idle groups began. They cut a host off, so they get their own time to recover.
+    idle_since: WorldTime,
     /// Whether a hosted group was picked to lose its majority.
     has_lost_majority: bool,
     recovery: Option<GroupRecovery>,
@@ -68,7 +70,7 @@ impl FinalChecks {
         }
         let recovering_us = system.cluster.now - system.cluster.faults_ended_at;
         ensure!(
-            recovering_us < system.cluster.plan.settle_us,
+            recovering_us.min(system.cluster.now - self.idle_since) < system.cluster.plan.settle_us,
             Liveness,
             "{}\n  The last fault ended {} s ago.{}",
             condition.err().unwrap_or_else(|| Stall::Run.because("its last checks take too long.")),
@@ -123,6 +125,7 @@ impl FinalChecks {
                 }
             }
             _ if self.final_request_targets.is_empty() => {
+                self.idle_since = cluster.now;
                 cluster.phase = if cluster.has_hosts() { Phase::IdleGroups } else { Phase::Ended };
             }
             _ => {

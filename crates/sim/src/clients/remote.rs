@@ -40,6 +40,8 @@ pub(super) struct RemoteClients<'a, M: StateMachine> {
     connections: u64,
     /// Whether a commit can take longer than a session lasts. Each session may then end before its first call.
     are_sessions_too_short: bool,
+    /// Whether the clients need more sessions than the cluster keeps. A session may then end while its call waits.
+    are_sessions_too_few: bool,
 }
 
 struct RemoteClient {
@@ -128,6 +130,7 @@ impl<'a, M: StateMachine> RemoteClients<'a, M> {
         cluster.apply_bytes_max = (random.chance(1, 2) && !cluster.has_slow_outage).then_some(500);
         let are_sessions_too_short =
             limits.session_timeout.as_secs() == 1 && cluster.distance.latency_spread_us > 0;
+        let are_sessions_too_few = limits.sessions_max == 4;
         let ports = Ports::new(group, app, random, limits);
         Self {
             ports,
@@ -136,6 +139,7 @@ impl<'a, M: StateMachine> RemoteClients<'a, M> {
             acknowledged: 0,
             connections: 0,
             are_sessions_too_short,
+            are_sessions_too_few,
         }
     }
 }
@@ -395,8 +399,9 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         };
         // The application may refuse a command, but no query.
         let is_served = match (&wish, &done.result) {
-            (Wish::Call(_), Err(CallError::Unavailable { .. })) if self.are_sessions_too_short => {
-                true
+            (Wish::Call(_), Err(CallError::Unavailable { why, .. })) => {
+                let has_expired = *why == CallError::Expired.to_string();
+                self.are_sessions_too_short || self.are_sessions_too_few && has_expired
             }
             (_, Err(CallError::Unavailable { .. } | CallError::Busy))
             | (Wish::Query(_), Err(_)) => false,
