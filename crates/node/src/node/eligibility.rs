@@ -5,6 +5,7 @@
 
 use crate::node::Node;
 use crate::port::{Action, Report};
+use crate::storage::stall_detector::AtFollowers;
 use driftless_raft::{Input, Moment, Role, Time};
 
 /// A member whose state differs must leave leadership to others. But they may need its entries
@@ -117,7 +118,22 @@ impl Node {
             raft.membership()
                 .is_quorum(|id| with_space().any(|(of, it)| of == id && it.match_index() >= index))
         };
-        if self.storage.stalls.gives_up(moment.now, raft.role(), is_stored) && self.could_lead() {
+        let timeout_us = self.options.raft.election_timeout_us;
+        let answering = || {
+            with_space().filter(|(id, it)| {
+                raft.membership().is_voter(*id) && moment.now.since(it.heard_at()) < timeout_us
+            })
+        };
+        let progress = |index| {
+            if is_stored(index) {
+                AtFollowers::Stored
+            } else if answering().all(|(_, it)| it.next_index() > index) {
+                AtFollowers::Sent
+            } else {
+                AtFollowers::Unsent
+            }
+        };
+        if self.storage.stalls.gives_up(moment.now, raft.role(), progress) && self.could_lead() {
             self.avoid_full_successors(moment, actions);
             self.step(moment, Input::DiskStalled, actions);
         }

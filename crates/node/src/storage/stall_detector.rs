@@ -13,8 +13,8 @@ const STALLED_AFTER: u64 = 2;
 /// A leader gives up if it waits this many times as long for a record as its followers did. With equal
 /// disks, the factor can be two or three, because the record may wait for earlier syncs.
 const SLOWER_BY: u64 = 4;
-/// A leader waits for at least this many election timeouts if its followers are behind. They may need entries from its
-/// disk, so it gives up in the end.
+/// A leader waits for at least this many election timeouts if it has not sent its entries to the followers. They may need
+/// entries from its disk, so it gives up in the end.
 const STALLED_TIMEOUTS: u64 = 5;
 /// The process was paused if a deadline is handled too late by more than an election timeout
 /// divided by this number.
@@ -29,6 +29,8 @@ pub(crate) struct StallDetector {
     /// Whether this member has given up the right to lead in the current stall.
     has_given_up: bool,
     reviewed_at: Time,
+    /// Whether the last review has found an entry that waits for the disks of the followers too.
+    do_followers_wait: bool,
     /// How long the disk took for the last record.
     last_took_us: u64,
     last_event: Option<Time>,
@@ -46,6 +48,17 @@ struct Pending {
     gives_up_at: Option<Time>,
 }
 
+/// The progress of an entry at the followers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AtFollowers {
+    /// A voter that answers still needs it from the leader.
+    Unsent,
+    /// It waits only for their disks.
+    Sent,
+    /// Enough of them have stored it to elect a leader.
+    Stored,
+}
+
 impl StallDetector {
     pub(crate) fn new(election_timeout_us: u64) -> Self {
         Self {
@@ -54,6 +67,7 @@ impl StallDetector {
             is_stalled: false,
             has_given_up: false,
             reviewed_at: Time(0),
+            do_followers_wait: false,
             last_took_us: 0,
             last_event: None,
             resumed_at: None,
@@ -109,18 +123,17 @@ impl StallDetector {
         Some(is_stalled)
     }
 
-    /// Returns true once in a stall, when another member should lead. `is_stored` says whether
-    /// enough other members have an entry.
+    /// Returns true once in a stall, when another member should lead.
     ///
-    /// If all disks are slow, an election only adds to the pause.
+    /// If all disks are slow, an election only adds to the pause, and stops reads and renewals.
     pub(crate) fn gives_up(
         &mut self,
         now: Time,
         role: Role,
-        is_stored: impl Fn(Index) -> bool,
+        progress: impl Fn(Index) -> AtFollowers,
     ) -> bool {
         if self.review_at().is_some_and(|at| at <= now) {
-            self.review(now, is_stored);
+            self.review(now, progress);
         }
         if !self.is_stalled || self.has_given_up {
             return false;
@@ -133,7 +146,7 @@ impl StallDetector {
                     .pending
                     .iter()
                     .any(|record| record.gives_up_at.is_some_and(|at| at <= now));
-                is_slower || self.has_waited(now, limit_us)
+                is_slower || self.has_waited(now, limit_us) && !self.do_followers_wait
             }
             // It asks for no vote before its disk responds, and the others may be as slow.
             Role::Candidate => false,
@@ -143,13 +156,16 @@ impl StallDetector {
     }
 
     /// Notes the records that the followers have stored since the last review.
-    fn review(&mut self, now: Time, is_stored: impl Fn(Index) -> bool) {
+    fn review(&mut self, now: Time, progress: impl Fn(Index) -> AtFollowers) {
         self.reviewed_at = now;
+        self.do_followers_wait = false;
         let interval_us = self.review_interval_us();
         let mut behind_us = 0;
         for record in self.pending.iter_mut().filter(|record| record.gives_up_at.is_none()) {
             let Some(last) = record.last else { continue };
-            if !is_stored(last) {
+            let at_followers = progress(last);
+            if at_followers != AtFollowers::Stored {
+                self.do_followers_wait = at_followers == AtFollowers::Sent;
                 behind_us = now.since(record.submitted);
                 break;
             }
