@@ -44,6 +44,16 @@ pub fn needs_barrier(lessor: &Lessor, number: u64) -> bool {
     lessor.needs_barrier(number)
 }
 
+/// See `Lessor::recording_early`.
+pub fn recording_early(lessor: Lessor) -> Lessor {
+    lessor.recording_early()
+}
+
+/// Like [`Reader::sweep`], but returns `None` if a long read holds the lock.
+pub fn try_sweep(reader: &Reader) -> Option<bool> {
+    reader.try_sweep()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -74,9 +84,4 @@ mod tests {
             }
         }
     }
-}
-
-/// See `Lessor::recording_early`.
-pub fn recording_early(lessor: Lessor) -> Lessor {
-    lessor.recording_early()
 }

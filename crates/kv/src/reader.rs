@@ -69,10 +69,14 @@ impl Reader {
     /// Removes some of the versions that were compacted. Returns whether there may be more.
     /// Applying does this too, but a store that is full accepts no writes.
     pub fn sweep(&self) -> bool {
-        const RECORDS: usize = 500;
         // If a long read holds the lock, try again later.
-        let state = self.shared.state.try_write_for(LOCK_TIMEOUT);
-        state.is_some_and(|mut state| self.shared.sweep(&mut state, RECORDS))
+        self.try_sweep().unwrap_or(false)
+    }
+
+    pub(crate) fn try_sweep(&self) -> Option<bool> {
+        const RECORDS: usize = 500;
+        let mut state = self.shared.state.try_write_for(LOCK_TIMEOUT)?;
+        Some(self.shared.sweep(&mut state, RECORDS))
     }
 
     /// The published attributes of the members, by ID.

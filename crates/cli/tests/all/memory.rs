@@ -1,6 +1,6 @@
 //! The memory of a member stays within the formula of the manual, whatever its clients leave unread.
 
-use crate::common::{DRIFTLESS, Process, command};
+use crate::common::{DRIFTLESS, Process, command, metric};
 use bytes::{Buf as _, Bytes, BytesMut};
 use driftless_api as pb;
 use driftless_harness::{ServerMember, initial_cluster};
@@ -166,6 +166,22 @@ async fn watchers_that_do_not_read_share_their_events_and_miss_none() {
     let peak = member.peak_bytes();
     println!("peak: {} MB", peak / MB);
     assert!(peak < 300 * MB, "{peak}");
+}
+
+#[tokio::test]
+async fn the_events_of_a_watcher_that_reads_slowly_count_as_late() {
+    let member = Member::start();
+    let client = member.connect().await;
+    let mut watcher = watch(&client, "k", 0).await;
+    let late = || metric(&member.address, "driftless_watch_events_late_total").unwrap();
+    assert_eq!(late(), 0);
+    for _ in 0..60 {
+        put(&client, "k", 100_000).await;
+    }
+    while late() == 0 {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        watcher.next::<pb::WatchResponse>().await.unwrap();
+    }
 }
 
 #[tokio::test]

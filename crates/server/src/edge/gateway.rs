@@ -13,14 +13,14 @@ use crate::backend::Backend;
 use crate::gateway::{Documents, JsonWriter, Message, Route, find_route, to_json, to_protobuf};
 use crate::grpc::{CallMetadata, Kind, OVERHEAD_BYTES_MAX, PREFIX_BYTES};
 use crate::metrics::StreamMeter;
-use crate::service::budget::{self, Budget, Charge, UNCOUNTED_BYTES};
+use crate::service::budget::{self, Budget, Charge, Holder, UNCOUNTED_BYTES};
 use crate::service::{Call, Reply, Requests, Services, off_thread};
 use crate::status::{Code, Status};
 use bytes::{Buf as _, Bytes, BytesMut};
 use driftless_http2::HttpMethod;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// How many buffers of a stream may wait to be converted.
@@ -41,6 +41,8 @@ const NOT_AN_OBJECT: Status = Status::new(Code::InvalidArgument, "a request must
 const INCOMPLETE: Status =
     Status::new(Code::InvalidArgument, "the request ended within a JSON object");
 const TOO_SLOW: Status = Status::new(Code::DeadlineExceeded, "the request did not arrive in time");
+const NO_MEMORY: Status =
+    Status::new(Code::Unavailable, "the member has no memory for this request: repeat it");
 const MALFORMED_RESPONSE: Status =
     Status::new(Code::Internal, "the response cannot be converted to JSON");
 
@@ -91,7 +93,8 @@ pub(super) fn start<B: Backend>(
         message_bytes: 0,
         progress_timeout: limits.first_word,
         due: None,
-        budget: Arc::clone(services.budget()),
+        holder: Arc::clone(services.holder()),
+        place: None,
         long_message: None,
         meter: None,
     };
@@ -130,6 +133,7 @@ async fn unary<B: Backend>(
     let mut timer = services.begin_timer(begun, route.method, token.as_ref());
     let reply = calls::unary(services, route.method, message, call, token, &mut timer).await?;
     body.long_message = None;
+    body.place = None;
     let mut unsent = timer.until_sent();
     drop(timer);
     if reply.bytes() <= UNCOUNTED_BYTES {
@@ -300,7 +304,9 @@ struct JsonBody<P> {
     /// How long the client may take for [`PROGRESS_BYTES`] of a message.
     progress_timeout: Duration,
     due: Option<Instant>,
-    budget: Arc<Budget>,
+    holder: Arc<Holder>,
+    /// See [`Holder::long_json_request`].
+    place: Option<OwnedSemaphorePermit>,
     /// Counts the current message, if it is longer than [`LONG_BYTES`].
     long_message: Option<Charge>,
     /// Counts the messages of a stream.
@@ -342,8 +348,7 @@ impl<P: Pieces> JsonBody<P> {
                 return Ok(Some(json));
             }
             if self.documents.len() > LONG_BYTES {
-                let bytes = INPUT_FACTOR * self.documents.len();
-                self.long_message = Some(self.budget.charge(budget::Kind::Request, bytes));
+                self.count_long_message()?;
             }
             match self.next_piece().await? {
                 Some(piece) => self.documents.push(&piece),
@@ -351,6 +356,18 @@ impl<P: Pieces> JsonBody<P> {
                 None => return Ok(None),
             }
         }
+    }
+
+    /// Counts the received part of a long message. Flow control does not limit these, unlike those in gRPC.
+    fn count_long_message(&mut self) -> Result<(), Status> {
+        let Holder { budget, long_json_request, .. } = &*self.holder;
+        if budget.has_too_many_requests() && self.place.is_none() {
+            let place = Arc::clone(long_json_request).try_acquire_owned();
+            self.place = Some(place.map_err(|_| NO_MEMORY)?);
+        }
+        let bytes = INPUT_FACTOR * self.documents.len();
+        self.long_message = Some(budget.charge(budget::Kind::Request, bytes));
+        Ok(())
     }
 
     /// The next piece of the body. While a message is incomplete, the client has to make progress.
@@ -392,6 +409,7 @@ impl<P: Pieces> Requests for JsonBody<P> {
             // Not on another thread: a service may cancel this and call it again.
             let json = self.next_json().await?;
             self.long_message = None;
+            self.place = None;
             json.map(|json| encode(self.message, &json, self.message_bytes_max)).transpose()?
         } else if std::mem::replace(&mut self.is_read, true) {
             None

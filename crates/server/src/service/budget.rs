@@ -77,6 +77,8 @@ pub(crate) struct Holder {
     pub(crate) budget: Arc<Budget>,
     /// Only the first call of each of these is in the budget's queue, so connections take turns.
     queues: Queues,
+    /// The place of the only long JSON request that may grow while there are too many requests.
+    pub(crate) long_json_request: Arc<Semaphore>,
     /// See [`WRITES_BYTES`].
     pub(crate) writes: Arc<Semaphore>,
 }
@@ -171,7 +173,12 @@ impl Budget {
 
 impl Holder {
     pub(crate) fn new(budget: Arc<Budget>) -> Self {
-        Self { budget, queues: Queues::default(), writes: Arc::new(Semaphore::new(WRITES_BYTES)) }
+        Self {
+            budget,
+            queues: Queues::default(),
+            long_json_request: Arc::new(Semaphore::new(1)),
+            writes: Arc::new(Semaphore::new(WRITES_BYTES)),
+        }
     }
 
     /// Waits until this kind has room, and takes `bytes` of it for a response that is still to be built.

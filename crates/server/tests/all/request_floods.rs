@@ -108,23 +108,22 @@ async fn large_requests_of_one_connection_leave_memory_for_others() {
 #[tokio::test]
 async fn requests_beyond_twice_the_limit_are_refused() {
     let server = start_without_commits().await;
-    let mut floods = Vec::new();
-    let json = Bytes::from(format!("{{\"value\":\"{}", "A".repeat(200_000)));
-    for (path, count, body, is_complete) in
-        [(PUT, 5_500, put(60_000), true), (JSON_PUT, 400, json, false)]
-    {
-        let mut flood = Flood::send(&server, path, count, &body, is_complete).await;
-        let peak = flood.peak_bytes(&server).await;
-        assert!(peak < CEILING_BYTES, "{peak}");
-        let is_refused = || {
-            flood
-                .ends
-                .try_join_next()
-                .is_some_and(|end| end.unwrap() == Some(Reason::REFUSED_STREAM))
-        };
-        wait_until("a request is refused", is_refused).await;
-        floods.push(flood);
+    let mut flood = Flood::send(&server, PUT, 5_500, &put(60_000), true).await;
+    let peak = flood.peak_bytes(&server).await;
+    assert!(peak < CEILING_BYTES, "{peak}");
+    let is_reset = |end: Result<_, _>| matches!(end, Ok(Some(Reason::REFUSED_STREAM)));
+    wait_until("a request is refused", || flood.ends.try_join_next().is_some_and(is_reset)).await;
+
+    // A small flood keeps the requests beyond the limit, although the first one was cut back to it.
+    let small = Flood::send(&server, PUT, 50, &put(60_000), true).await;
+    small.peak_bytes(&server).await;
+    let json = Bytes::from(format!("{{\"value\":\"{}", "A".repeat(MIB)));
+    let mut uploads = Flood::send(&server, JSON_PUT, 10, &json, false).await;
+    for _ in 0..5 {
+        wait_until("an upload is refused", || uploads.ends.try_join_next().is_some()).await;
     }
+    let read = format!(r#"{{"key":"{}","serializable":true}}"#, "A".repeat(100_000));
+    assert_eq!(crate::gateway::post(&server, "/v3/kv/range", &read).await.0, 200);
 }
 
 /// Otherwise one client could keep the budget full, and so limit the requests of all others.

@@ -10,7 +10,7 @@ use crate::metrics::{MemberCondition, OutOfSpace};
 use crate::status::Status;
 use driftless_api as pb;
 use driftless_kv::AlarmKind;
-use driftless_kv::internal::release_ranges;
+use driftless_kv::internal::{release_ranges, try_sweep};
 use std::collections::BTreeSet;
 
 /// The name of an active alarm in etcd's messages and metrics.
@@ -33,7 +33,7 @@ impl<B: Backend> LocalMember<B> {
         let reader = self.backend().reader();
         while self.is_at_quota() {
             release_ranges(reader, 0);
-            if !reader.sweep() && self.is_at_quota() {
+            if try_sweep(reader) == Some(false) && self.is_at_quota() {
                 return Err(Status::NO_SPACE);
             }
             tokio::task::yield_now().await;
