@@ -72,8 +72,6 @@ GROWTH = {
 SLOW_DISK = (
     "strace -D -f -qq -o /dev/null --seccomp-bpf -e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_exit=2000"
 )
-# Linux may share the cores among sessions first, and each member has its own.
-LOW_PRIORITY = "sh", "-c", 'echo 10 >/proc/self/autogroup; exec nice -n 10 "$@"', "sh"
 
 
 def requests(server: Server, stack: ExitStack) -> Figures:
@@ -256,12 +254,10 @@ def watchers(server: Server, stack: ExitStack) -> Figures:
     place = stack.enter_context(machine())
     client = f"{place.folder}/lag"
     place.run("go", "-C", str(Path(__file__).parents[1] / "go"), "build", "-o", client, "./lag")
-    with Cluster(server, [place] * 3, wrapper=LOW_PRIORITY).running() as cluster:
-        sustained = json.loads(place.run(client, "0", "5", *cluster.endpoints))["accepted_per_second"]
-    for factor, priority in ((1.2, "higher"), (2, "higher"), (2, "equal")):
-        with Cluster(server, [place] * 3, wrapper=LOW_PRIORITY if priority == "higher" else ()).running() as cluster:
+    for rate in ("200", "2000"):
+        with Cluster(server, [place] * 3).running() as cluster:
             leader = cluster.leader()
-            result = json.loads(place.run(client, str(factor * sustained), "15", *cluster.endpoints))
+            result = json.loads(place.run(client, rate, "10", *cluster.endpoints))
         lags = result["lag_seconds"]
         for figure, value in (
             ("accepted puts per second", result["accepted_per_second"]),
@@ -270,8 +266,7 @@ def watchers(server: Server, stack: ExitStack) -> Figures:
             ("largest lag at a follower, s", max(lags)),
             ("time to catch up, s", result["catch_up_seconds"]),
         ):
-            yield Figure(f"{factor} | {priority}", value, group=figure)
-    yield Figure("The sustained rate is", sustained, unit="puts a second")
+            yield Figure(rate, value, group=figure)
 
 
 def restart(server: Server, stack: ExitStack) -> Figures:
@@ -316,7 +311,7 @@ TABLES = {
     "written": Table(written, "bytes per put", "mkfs.ext4 -V && losetup --find", repetitions=1),
     "takeover": Table(takeover, "etcd's database", repetitions=1, ratio=""),
     "growth": Table(growth, "CPU time, s | N", "go version", repetitions=1, ratio=""),
-    "watchers": Table(watchers, "offered ÷ sustained | priority of the clients", "go version", ratio=""),
+    "watchers": Table(watchers, "offered puts per second", "go version", ratio=""),
     "restart": Table(restart, "", "openssl version", repetitions=1),
 }
 NEEDS = {name: table.needs for name, table in TABLES.items()} | dict.fromkeys(
