@@ -1,7 +1,7 @@
 //! Misspelled variables, and the spellings of addresses.
 
 use crate::common::cluster::Cluster;
-use crate::common::{DRIFTLESS, command, failed, succeeded};
+use crate::common::{DRIFTLESS, command, driftless, eventually, failed, succeeded};
 use driftless_member::member_id;
 
 #[test]
@@ -38,4 +38,30 @@ fn members_bootstrap_and_join_with_any_spelling_of_their_addresses() {
     let endpoint = format!("[::ffff:127.0.0.1]:{}", cluster.place("n2").1);
     let client = crate::common::Client { endpoints: endpoint };
     client.exec(&["put", "a", "1"]);
+}
+
+#[test]
+fn status_tells_two_stores_with_the_same_ids_from_two_addresses_of_one_member() {
+    let mut cluster = Cluster::of(3);
+    let [first, second, alias] = ["n1", "n2", "n3"].map(|name| cluster.endpoint(name));
+    let all = cluster.initial_cluster(1);
+    let listen = format!("--listen-client-urls=http://{first},http://{alias}");
+    cluster.start("n1", "new", &all, &[&listen]);
+    cluster.expect_ready("n1");
+    let advertise = format!("--initial-advertise-peer-urls={}", cluster.peer_url("n1"));
+    cluster.start("n2", "new", &all, &["--name=n1", &advertise]);
+    cluster.expect_ready("n2");
+    let status = |other: &str, option| {
+        driftless(["status", option, "--endpoints", &format!("{first},{other}")])
+    };
+    let text = String::from_utf8(status(&alias, "--check").stdout).unwrap();
+    assert!(text.contains("The cluster serves") && !text.contains("another cluster"), "{text}");
+    // A member that answers late is not compared.
+    let output = eventually("the second store is named", || {
+        let output = status(&second, "--check");
+        String::from_utf8_lossy(&output.stdout)
+            .contains(&format!("{second} belongs to another"))
+            .then_some(output)
+    });
+    failed(&output, 6);
 }

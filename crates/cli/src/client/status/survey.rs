@@ -88,14 +88,18 @@ pub(in crate::client) async fn survey(
     for asking in members.into_iter().map(ask).collect::<Vec<_>>() {
         answers.push(asking.await.map_err(|error| Failure::new(error.to_string()))?);
     }
+    let own_page = |it: &Answer| Process::of(it.endpoint.parse().ok()?, it.report()?);
+    let mut judged: Vec<Process> = answers.iter().filter_map(own_page).collect();
+    judged.extend(first.as_ref().and_then(|(at, page)| Process::of(at.clone(), &page.report)));
     let mut strangers = Vec::new();
     while let Ok(Some(answer)) = timeout_at(others_end, others.join_next()).await {
-        // A member that is joining knows no members yet.
+        let Ok(Some((endpoint, StatusPage { report, .. }))) = answer else { continue };
         let is_listed = |id: &String| answers.iter().any(|it| it.id() == *id);
-        if let Ok(Some((endpoint, StatusPage { report, .. }))) = answer
-            && observer(&report).is_some()
-            && !report.members.iter().any(|member| is_listed(&member.id))
-        {
+        // A member that is joining knows no members yet.
+        let has_other_members =
+            observer(&report).is_some() && !report.members.iter().any(|it| is_listed(&it.id));
+        let duplicate = is_duplicate(&caller, endpoint.clone(), &report, &judged);
+        if has_other_members || timeout(answer_timeout * 2, duplicate).await == Ok(true) {
             strangers.push(endpoint);
         }
     }
@@ -130,6 +134,43 @@ impl Survey {
         let lists = lists.filter_map(|page| page.as_ref()?.removed.as_ref());
         lists.map(|removed| removed.contains(&format!("{id:x}"))).max()
     }
+}
+
+/// One run of a member, and the endpoint at which it has answered.
+#[derive(PartialEq)]
+struct Process {
+    endpoint: Endpoint,
+    id: String,
+    started_ms: u64,
+}
+
+impl Process {
+    fn of(endpoint: Endpoint, report: &StatusReport) -> Option<Self> {
+        let started_ms = observer(report)?.facts.as_ref()?.started_ms;
+        Some(Self { endpoint, id: report.observer.clone(), started_ms })
+    }
+
+    async fn still_runs(&self, caller: &Caller) -> bool {
+        let answer = reports(caller, std::slice::from_ref(&self.endpoint)).join_next().await;
+        let Some(Ok(Some((endpoint, page)))) = answer else { return false };
+        Self::of(endpoint, &page.report).as_ref() == Some(self)
+    }
+}
+
+/// Whether a second process has the ID of a judged member. IDs are derived from the options, so clusters that were
+/// bootstrapped with the same options have the same IDs.
+async fn is_duplicate(
+    caller: &Caller,
+    endpoint: Endpoint,
+    report: &StatusReport,
+    judged: &[Process],
+) -> bool {
+    let Some(other) = Process::of(endpoint, report) else { return false };
+    let Some(own) = judged.iter().find(|it| it.id == other.id) else { return false };
+    // One member with two addresses may have restarted between the two answers.
+    own.started_ms != other.started_ms
+        && own.still_runs(caller).await
+        && other.still_runs(caller).await
 }
 
 /// The page of an endpoint.
