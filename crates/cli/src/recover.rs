@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
-use driftless_member::data_dir::{Inventory, Refusal};
+use driftless_member::data_dir::DataDir;
 use driftless_server::{RecoverError, Recovered, recover};
 use serde_json::json;
 use std::path::PathBuf;
@@ -27,6 +27,9 @@ Example:
 pub(crate) struct RecoverArguments {
     /// The data directory of the survivor, which must not be running
     dir: PathBuf,
+    /// The --wal-dir of the member, if its log was moved or copied since its last start
+    #[arg(long, value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -35,11 +38,9 @@ pub(crate) struct RecoverArguments {
 /// Runs `driftless recover` on a data directory.
 pub(crate) fn run(arguments: &RecoverArguments) -> Result<(), Failure> {
     let shown = arguments.dir.display();
-    Inventory::read(&arguments.dir, None)
-        .map_err(Refusal::from)
-        .and_then(|inventory| inventory.check_recovery())
-        .map_err(|refusal| Failure::new(format!("{shown}: nothing was changed: {refusal}")))?;
     let _owner = KeepOwner::of(&arguments.dir, None);
+    DataDir::prepare_recovery(&arguments.dir, arguments.wal_dir.as_deref())
+        .map_err(|refusal| Failure::new(format!("{shown}: nothing was changed: {refusal}")))?;
     let recovered = recover(&arguments.dir).map_err(|error| match error {
         RecoverError::Open { .. } => Failure::new(format!("nothing was changed: {error}")),
         RecoverError::Write(_) => Failure::new(format!("{shown}: {error}")),

@@ -23,12 +23,15 @@ Example:
 pub(crate) struct VerifyArguments {
     /// The data directory of one member
     dir: PathBuf,
+    /// The --wal-dir of the member, if its log was moved or copied since its last start
+    #[arg(long, value_name = "DIR")]
+    wal_dir: Option<PathBuf>,
 }
 
 /// Verifies the Raft log in a data directory, and prints the report.
 pub(crate) fn run(command: &LogCommand) -> Result<(), Failure> {
-    let LogCommand::Verify(VerifyArguments { dir }) = command;
-    let report = verify_log(dir)?;
+    let LogCommand::Verify(VerifyArguments { dir, wal_dir }) = command;
+    let report = verify_log(dir, wal_dir.as_deref())?;
     print(&format!("{}\n", report.to_string().trim_end()))?;
     if report.is_whole() {
         Ok(())

@@ -14,6 +14,9 @@ pub enum VerifyError {
     /// It cannot be read.
     #[error("cannot read {path}: {1}", path = .0.display())]
     Io(PathBuf, io::Error),
+    /// The folder of its log cannot be read.
+    #[error("cannot read {path}: {1}. If the log has moved, use --wal-dir", path = .0.display())]
+    LogMissing(PathBuf, io::Error),
     /// It is a file.
     #[error("{} is not a directory: specify the data directory of a member", .0.display())]
     NotADirectory(PathBuf),
@@ -29,9 +32,9 @@ pub enum VerifyError {
     Locked(PathBuf, io::Error),
 }
 
-/// The content of a data directory, and any damage.
-pub fn verify_log(directory: &Path) -> Result<VerifyReport, VerifyError> {
-    Ok(verify(&ReadOnly::open(directory)?))
+/// The content of a data directory, and any damage. `wal_dir` replaces the `--wal-dir` that the directory has recorded.
+pub fn verify_log(directory: &Path, wal_dir: Option<&Path>) -> Result<VerifyReport, VerifyError> {
+    Ok(verify(&ReadOnly::open(directory, wal_dir)?))
 }
 
 /// Why the segments in `folder` cannot be opened as the log of the locked directory `files`.
@@ -59,7 +62,7 @@ struct ReadOnly {
 }
 
 impl ReadOnly {
-    fn open(root: &Path) -> Result<Self, VerifyError> {
+    fn open(root: &Path, wal_dir: Option<&Path>) -> Result<Self, VerifyError> {
         if !root.metadata().map_err(|error| VerifyError::Io(root.to_owned(), error))?.is_dir() {
             return Err(VerifyError::NotADirectory(root.to_owned()));
         }
@@ -74,8 +77,9 @@ impl ReadOnly {
         }
         let log = RealDisk::log_folder(&directory);
         let log = log.map_err(|error| VerifyError::Io(root.to_owned(), error))?;
-        let log = log.unwrap_or_else(|| directory.clone());
-        log.metadata().map_err(|error| VerifyError::Io(log.clone(), error))?;
+        let moved = log.as_ref().and_then(|recorded| Some(wal_dir?.join(recorded.file_name()?)));
+        let log = moved.or(log).unwrap_or_else(|| directory.clone());
+        log.metadata().map_err(|error| VerifyError::LogMissing(log.clone(), error))?;
         Ok(Self { directory, log, _lock: lock })
     }
 }

@@ -326,7 +326,7 @@ impl Nemesis {
                 return Err(Error::check(format!("{name} did not stop normally: {end}")));
             }
             let directory = self.launcher.data_dir(member);
-            let report = verify_log(&directory)?;
+            let report = verify_log(&directory, None)?;
             if !report.is_whole() {
                 return Err(Error::check(format!("the log of {name} is damaged:\n{report}")));
             }

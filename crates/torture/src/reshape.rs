@@ -369,7 +369,7 @@ impl ChangingCluster {
             if !end.is_some_and(|end| end.success()) {
                 return Err(Error::check(format!("{} did not stop normally", member.name)));
             }
-            let report = verify_log(&self.launcher.data_dir(member))?;
+            let report = verify_log(&self.launcher.data_dir(member), None)?;
             if !report.is_whole() {
                 let name = &member.name;
                 return Err(Error::check(format!("the log of {name} is damaged:\n{report}")));

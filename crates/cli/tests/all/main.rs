@@ -27,6 +27,7 @@ mod maintenance;
 mod members;
 mod memory;
 mod migration_status;
+mod mounts;
 mod owner;
 mod phases;
 mod procedures;

@@ -309,7 +309,7 @@ fn a_member_with_a_lost_disk_waits_until_a_leader_readmits_it() {
     assert_eq!(hint.count(), 1, "{lines:#?}");
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     std::fs::create_dir(to).expect("new directory");
     for entry in std::fs::read_dir(from).expect("existing directory") {
         let entry = entry.expect("readable file");

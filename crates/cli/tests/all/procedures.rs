@@ -2,6 +2,7 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::{driftless, failed, succeeded};
+use crate::members::copy;
 use std::fs;
 use std::path::Path;
 
@@ -64,6 +65,49 @@ fn a_member_starts_only_with_its_current_log() {
     is_refused(&mut cluster, &["--wal-dir", text(&moved)], "does not belong to the data");
     fs::remove_dir_all(moved.join("driftless")).unwrap();
     serves(&mut cluster, &["--wal-dir", text(&moved)], 0);
+}
+
+#[test]
+fn a_moved_log_needs_no_access_to_its_old_place() {
+    let mut cluster = Cluster::of(1);
+    let [wal, moved] = ["wal", "moved"].map(|it| cluster.home.path().join(it));
+    serves(&mut cluster, &["--wal-dir", text(&wal)], 0);
+    fs::rename(&wal, &moved).unwrap();
+    // Not even root can read a link to itself.
+    std::os::unix::fs::symlink(&wal, &wal).unwrap();
+    let refusal = failed(&driftless(["hand-back", text(&cluster.data_dir("n1"))]), 1);
+    assert!(refusal.contains("symbolic links"), "{refusal}");
+    serves(&mut cluster, &["--wal-dir", text(&moved)], 1);
+}
+
+#[test]
+fn a_survivor_is_verified_and_recovered_with_its_log_at_a_new_path() {
+    let mut cluster = Cluster::of(2);
+    let [wal, other, moved, twin, twin_wal] =
+        ["wal", "other", "moved", "twin", "twin-wal"].map(|it| cluster.home.path().join(it));
+    let (all, data) = (cluster.initial_cluster(2), cluster.data_dir("n1"));
+    cluster.start("n1", "new", &all, &["--wal-dir", text(&wal)]);
+    cluster.start("n2", "new", &all, &["--wal-dir", text(&other)]);
+    cluster.expect_ready("n1");
+    cluster.exec(&["put", "key0", "value"]);
+    cluster.running.clear();
+    let recover = |data, wal| driftless(["recover", text(data), "--wal-dir", text(wal)]);
+
+    // A copy of the data directory needs its own copy of the log.
+    copy(&data, &twin);
+    copy(&wal, &twin_wal);
+    assert!(failed(&recover(&twin, &wal), 1).contains("belongs to the member in"));
+    succeeded(&recover(&twin, &twin_wal));
+    succeeded(&driftless(["hand-back", text(&twin)]));
+
+    fs::rename(&wal, &moved).unwrap();
+    let verify = |wal| driftless(["log", "verify", text(&data), "--wal-dir", text(wal)]);
+    assert!(failed(&driftless(["log", "verify", text(&data)]), 1).contains("use --wal-dir"));
+    failed(&verify(&other), 1);
+    succeeded(&verify(&moved));
+    assert!(failed(&recover(&data, &other), 1).contains("belongs to the member in"));
+    succeeded(&recover(&data, &moved));
+    serves(&mut cluster, &["--wal-dir", text(&moved)], 1);
 }
 
 #[test]

@@ -5,7 +5,7 @@ use super::inventory::{
 };
 use super::log_records::{FOLDER, STAGED};
 use super::replacement_names::{FolderName, OLD, Phase, log_folder};
-use super::{ETCD_LOG, IDENTITY, MEMBER, Refusal, UPGRADED};
+use super::{ETCD_LOG, FILES, IDENTITY, MEMBER, Refusal, UPGRADED};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -78,6 +78,7 @@ impl Inventory {
         if let Some(label) = self.unfinished() {
             return Err(Refusal::Unfinished(label.to_owned()));
         }
+        self.check_mounts_except(MEMBER)?;
         if let Some(named) = &self.named {
             if self.moved_log().is_none() && !named.has(STAGED) {
                 named.check_own(named)?;
@@ -127,13 +128,17 @@ impl Inventory {
 /// The recovery from one survivor.
 impl Inventory {
     /// Refuses a copy of a data directory that names the log of the original, because a recovery writes to the log.
-    pub fn check_recovery(&self) -> Result<(), Refusal> {
-        let Some(named) = &self.named else { return Ok(()) };
+    /// Returns the option `--wal-dir`, if the log has moved there.
+    pub(super) fn check_recovery(&self) -> Result<Option<&Path>, Refusal> {
+        let Some(named) = &self.named else { return self.check_no_log().map(|()| None) };
+        if let Some(given) = self.given.as_ref().filter(|it| !it.is_named) {
+            return given.check_own(named).map(|()| Some(given.path.as_path()));
+        }
         match &named.log {
             NodeLog::SharedWith(data_dir) | NodeLog::UsedBy(data_dir) => {
                 Err(named.used_by(data_dir))
             }
-            _ => Ok(()),
+            _ => Ok(None),
         }
     }
 }
@@ -202,6 +207,7 @@ impl Inventory {
     }
 
     fn check_beginning(&self, label: &str) -> Result<Option<&WalDir>, Refusal> {
+        self.check_mounts_except(FILES)?;
         self.check_log_of_node()?;
         self.check_log_of_etcd()?;
         match self.given.iter().flat_map(|it| it.set_aside_under(label)).next() {
@@ -229,6 +235,7 @@ impl Inventory {
         if content.is_old_deleted {
             return Err(Refusal::OldDataMissing(self.root.join(name.text()).join(OLD)));
         }
+        self.check_mounts_except(FILES)?;
         self.check_log_of_node()?;
         self.check_log_of_etcd()?;
         let Some(needed) = &content.wal_dir else { return Ok(self.given.as_ref()) };
@@ -255,6 +262,12 @@ impl Inventory {
         let given =
             self.given.as_ref().filter(|it| it.path == needed || it.is_named || is_new_place(it));
         given.ok_or_else(|| Refusal::WalDir(needed.to_owned()))
+    }
+
+    /// Refuses mount points, except at the folder that the command does not rename.
+    fn check_mounts_except(&self, name: &str) -> Result<(), Refusal> {
+        let found = self.mount_points.iter().find(|it| **it != self.root.join(name));
+        found.map_or(Ok(()), |folder| Err(Refusal::MountPoint(folder.clone())))
     }
 
     /// The log must move with its data. An empty folder `driftless` is the operator's statement that it is lost.
@@ -373,6 +386,7 @@ impl WalDir {
             (NodeLog::SharedWith(data_dir) | NodeLog::UsedBy(data_dir), _) => {
                 self.used_by(data_dir)
             }
+            (NodeLog::Unreadable(error), _) => io::Error::other(error.clone()).into(),
             (_, Some(kept)) => {
                 Refusal::LogSetAside { found: kept.path.join(FOLDER), folder: wanted }
             }

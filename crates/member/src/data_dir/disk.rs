@@ -48,6 +48,13 @@ pub(super) fn names_in(folder: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
+/// Whether a folder is a mount point, and so cannot be renamed. A bind mount may have the device number of its
+/// parent. A rename of `.` always fails, but Linux first checks whether it would cross mounts.
+pub(super) fn is_mount_point(folder: &Path) -> bool {
+    !folder.is_symlink()
+        && rustix::fs::rename(folder.join("."), folder.join("../.")) == Err(Errno::XDEV)
+}
+
 pub(super) fn file_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);

@@ -7,7 +7,9 @@
 //! member/etcd/                    the same folder, once the takeover has ended for this member
 //! ```
 
-use super::disk::{create_directory, exchange, names_in, naming, remove, rename, sync};
+use super::disk::{
+    create_directory, exchange, is_mount_point, names_in, naming, remove, rename, sync,
+};
 use super::fence::{FENCED_DATABASE, FENCED_LOG, KEPT, PROMISE, TAKEOVER};
 use super::inventory::is_file_of_etcd_log;
 use super::{DataDir, DataDirError, ETCD_LOG, GUARD, GUARD_TEXT, Inventory, MEMBER, Stage};
@@ -99,9 +101,9 @@ impl EtcdDir {
     pub fn check_movable(&self) -> io::Result<()> {
         for folder in [GUARD, ETCD_LOG].map(|name| self.0.at(name)).iter().filter(|it| it.is_dir())
         {
-            let is_mount_point =
-                folder.symlink_metadata()?.dev() != self.member().metadata()?.dev();
-            if is_mount_point || folder.read_link().is_ok_and(|target| target.is_relative()) {
+            let is_mounted = is_mount_point(folder)
+                || folder.symlink_metadata()?.dev() != self.member().metadata()?.dev();
+            if is_mounted || folder.read_link().is_ok_and(|target| target.is_relative()) {
                 return Err(io::Error::other(format!(
                     "{} is a mount point or a relative link, and cannot be moved: make it a link to \
                      an absolute path, or use --wal-dir for the log",

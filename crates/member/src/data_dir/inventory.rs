@@ -3,7 +3,7 @@
 //! Each command reads it once, and [`decisions`](super::decisions) derives the command's steps and its
 //! advice from it. Reading changes nothing, and damage in the member's files does not make it fail.
 
-use super::disk::{is_missing, names_in, naming};
+use super::disk::{is_missing, is_mount_point, names_in, naming};
 use super::fence::{FENCED_LOG, KEPT, PROMISE, promised_wal_dir};
 use super::log_records::{self, DataSide, LogSide};
 use super::replacement_names::{self, FolderName, HAD_DATA, NEW, OLD, PREFIX, SOURCE, WAL_DIR};
@@ -47,6 +47,8 @@ pub struct Inventory {
     pub(super) given_inside: Option<PathBuf>,
     pub(super) etcd_log: EtcdLog,
     pub(super) replacements: Vec<Replaced>,
+    /// The folders of the member and of its log that are mount points.
+    pub(super) mount_points: Vec<PathBuf>,
 }
 
 /// The state of a data directory.
@@ -124,6 +126,8 @@ pub(super) enum NodeLog {
     Unknown,
     /// The records name another folder, and this log does not open, for this reason.
     Unusable(String),
+    /// The records name the folder, and reading it fails with this error. The log may have moved since.
+    Unreadable(String),
 }
 
 /// A folder in which a replacement keeps a log.
@@ -209,20 +213,41 @@ impl Inventory {
             let has_log = given.as_ref().is_some_and(|it| it.starts_with(root.join(name)));
             name != "lost+found" && name != "fixtures" && !name.starts_with(PREFIX) && !has_log
         };
+        let log = given.as_ref().or(named.as_ref()).map(|it| it.join(log_records::FOLDER));
+        let folders =
+            own_names.iter().map(|name| root.join(name)).chain([root.join(FILES)]).chain(log);
         Ok(Self {
             stage,
+            mount_points: folders.filter(|it| is_mount_point(it)).collect(),
             cluster_id: cluster_of(&files),
             has_identity: files.join(IDENTITY).exists(),
             is_in_use: LOCKED_FILES.iter().any(|name| is_locked(&root.join(name))),
             own_names,
             has_other_files: others.iter().any(is_other),
-            named: named.as_deref().map(read).transpose()?,
+            named: named
+                .as_deref()
+                .map(|path| read(path).unwrap_or_else(|error| WalDir::unreadable(path, &error))),
             given: given.as_deref().map(read).transpose()?,
             given_inside,
             etcd_log,
             replacements: replacements.collect(),
             root,
         })
+    }
+}
+
+impl WalDir {
+    fn unreadable(path: &Path, error: &io::Error) -> Self {
+        Self {
+            path: path.to_owned(),
+            exists: true,
+            is_named: true,
+            log: NodeLog::Unreadable(error.to_string()),
+            handed_back_in: None,
+            is_in_use: false,
+            names: Vec::new(),
+            set_aside: Vec::new(),
+        }
     }
 }
 

@@ -44,6 +44,14 @@ impl DataDir {
         Ok(())
     }
 
+    /// Checks that a recovery would write to this member's own log, and records a new path of that log.
+    pub fn prepare_recovery(root: &Path, wal_dir: Option<&Path>) -> Result<(), Refusal> {
+        match Inventory::read(root, wal_dir)?.check_recovery()? {
+            Some(moved) => Self::new(root).place_log(Some(moved)),
+            None => Ok(()),
+        }
+    }
+
     /// Takes the [`LogStep`]. No member may run.
     pub(super) fn move_log(&self, inventory: &Inventory) -> Result<(), Refusal> {
         let (files, step) = (self.files(), inventory.log_step()?);

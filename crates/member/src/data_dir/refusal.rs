@@ -92,6 +92,12 @@ pub enum Refusal {
         /// The problem with the log.
         problem: String,
     },
+    /// The command would have to rename a mount point.
+    #[error(
+        "{0} is a mount point, and cannot be moved, so nothing was changed. Move the files on its volume \
+         into a folder of the same name there, and mount the volume one level higher"
+    )]
+    MountPoint(PathBuf),
     /// Another replacement was interrupted.
     #[error(
         "the replacement {0} was interrupted: first repeat its command, or run `driftless data undo {0}`"
