@@ -391,8 +391,8 @@ fn replay(group: &mut Group, found: &Found<'_>) -> Result<(), Damage> {
     for entry in state.entries().filter(|entry| entry.kind == EntryKind::Membership) {
         let payload = &found.body[entry.offset..entry.offset + entry.length];
         let membership = decode_membership(payload).filter(|_| entry.verifies(payload));
-        let what = "a membership entry is damaged: restart this member with an empty directory, as \
-                    a replacement for a lost disk";
+        let what = "a membership entry is damaged: if the other members have a leader, set this \
+                    directory aside, and restart this member as a replacement for a lost disk";
         let membership = membership.ok_or_else(|| damage(what))?;
         memberships.push(MembershipEntry { index: entry.position.index, membership });
     }

@@ -1,6 +1,8 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
+use crate::message::Message;
 use crate::raft::Raft;
+use crate::rpc::is_well_formed;
 use crate::types::{NodeId, Round, Time};
 
 /// Sets the peers that the driver can send to. A leader then quiesces without the others, so the driver
@@ -40,4 +42,19 @@ pub fn answered_round(raft: &Raft, id: NodeId, now: Time) -> Option<Round> {
     let leader =
         raft.role.as_leader().filter(|leader| leader.has_answered(id, &raft.server, now))?;
     leader.followers.get(id).map(|progress| progress.round_heard)
+}
+
+/// Whether `message` shows that a current leader lacks an entry that this member has committed. Raft rules that out (§5.4),
+/// unless a majority has returned to older copies of its disks. The driver must then stop without a step, which could panic.
+pub fn contradicts_committed(raft: &Raft, message: &Message) -> bool {
+    let Message::Append { term, prev_log, runs, .. } = message else { return false };
+    let log = raft.log_terms();
+    let Some(committed) = log.position_at(raft.commit_index()) else { return false };
+    if *term < raft.term() || prev_log.index > committed.index || !is_well_formed(message) {
+        return false;
+    }
+    // The terms of compacted entries are unknown, but none is later than that of the last committed entry.
+    prev_log.term > committed.term
+        || runs.iter().any(|run| run.first <= committed.index && run.term > committed.term)
+        || log.first_missing(runs).is_some_and(|index| index <= committed.index)
 }

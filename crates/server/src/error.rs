@@ -115,6 +115,7 @@ impl ServeError {
                 reason,
                 StopReason::UnknownIncarnation { .. }
                     | StopReason::OlderDisk { .. }
+                    | StopReason::LeaderLacksCommitted { .. }
                     | StopReason::OlderProgram { .. }
                     | StopReason::RefusedAsOlder { .. }
             ),
@@ -158,8 +159,12 @@ fn recovery_hint(failure: &NodeFailure) -> &'static str {
         NodeFailure::Stopped(
             StopReason::UnknownIncarnation { .. } | StopReason::OlderDisk { .. },
         ) => {
-            " (to recover this member, start it with an empty --data-dir and --replace-lost-disk; \
-             the leader needs --readmit-lost-disks; see docs/operators/recovery.md)"
+            " (if all members were restored, see docs/guides/backup.md#copies-of-all-volumes. If the \
+             others have their current data, run `driftless data set-aside`, and start this member with \
+             --replace-lost-disk; the leader needs --readmit-lost-disks; see docs/operators/recovery.md)"
+        }
+        NodeFailure::Stopped(StopReason::LeaderLacksCommitted { .. }) => {
+            " (stop all members, and see docs/guides/backup.md#copies-of-all-volumes)"
         }
         _ => "",
     }

@@ -48,5 +48,6 @@ mod takeover_detours;
 mod torture;
 mod up;
 mod verdicts;
+mod volume_copies;
 mod witness;
 mod zones;

@@ -192,8 +192,12 @@ impl Member {
         self.halt(&reason.to_string(), shared);
         shared.actions.push(HostAction::Member(self.group, Action::Stop(reason.clone())));
         // All members share the disk, and depend on the directory.
-        let is_disk_refused =
-            matches!(reason, StopReason::OlderDisk { .. } | StopReason::UnknownIncarnation { .. });
+        let is_disk_refused = matches!(
+            reason,
+            StopReason::OlderDisk { .. }
+                | StopReason::UnknownIncarnation { .. }
+                | StopReason::LeaderLacksCommitted { .. }
+        );
         if is_disk_refused || self.is_directory() {
             shared.actions.push(HostAction::Stop(reason));
         }

@@ -5,13 +5,14 @@ use crate::envelope::{ENVELOPE_BYTES, OpenSession};
 use crate::node::Node;
 use crate::peers::LinkChange;
 use crate::peers::dialling::MembershipView;
-use crate::port::{Action, FrameFault, LinkId, SnapshotChunk};
+use crate::port::{Action, FrameFault, LinkId, SnapshotChunk, StopReason};
 use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
 use driftless_codec::internal::PeerMessage;
 use driftless_codec::{Entry, EntryKind, PeerAddress, PeerFrame};
 use driftless_log::SnapshotMeta;
+use driftless_raft::internal::contradicts_committed;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Term, Zone};
 
 impl Node {
@@ -180,6 +181,10 @@ impl Node {
         {
             // The sender has given up this transfer long ago, and still leads. If it has not, it
             // repeats the request with its next heartbeat.
+            return;
+        }
+        if contradicts_committed(&self.raft, &message) {
+            actions.push(Action::Stop(StopReason::LeaderLacksCommitted { leader: from }));
             return;
         }
         self.drop_unfitting(moment.now, from, &mut message, &mut entries, actions);

@@ -274,8 +274,9 @@ impl fmt::Display for Report {
             Self::PeerHasAnOlderDisk { peer } => write!(
                 f,
                 "member {peer} has an older copy of its data directory, so the connection to it is \
-                 closed: restart member {peer} with an empty directory, as a replacement for a \
-                 lost disk, or remove it and add another member"
+                 closed. Keep that directory: if other members were restored too, it may be the \
+                 newest copy. Otherwise, re-admit member {peer} as a replacement for a lost disk, \
+                 or remove it and add another member"
             ),
             Self::PeerIsOlder { peer, supported, agreed } => write!(
                 f,

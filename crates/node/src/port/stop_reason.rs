@@ -59,6 +59,12 @@ pub enum StopReason {
     },
     /// This member was removed from the cluster. This is not a failure.
     Removed,
+    /// The leader lacks entries that this member has committed, because a majority was restored from
+    /// older copies of its data directories. This member keeps its entries.
+    LeaderLacksCommitted {
+        /// The leader.
+        leader: NodeId,
+    },
 }
 
 impl fmt::Display for StopReason {
@@ -91,7 +97,14 @@ impl fmt::Display for StopReason {
                 "member {peer} knows a later state of this member's data directory: the directory \
                  was restored from an older copy, or two processes use copies of it; without the \
                  later votes and entries, this member could cause the loss of acknowledged \
-                 writes: restart it with an empty directory, as a replacement for a lost disk"
+                 writes. Keep this directory: if other members were restored too, it may be the \
+                 newest copy. Otherwise, re-admit this member as a replacement for a lost disk"
+            ),
+            Self::LeaderLacksCommitted { leader } => write!(
+                f,
+                "the leader, member {leader}, lacks entries that this member has committed: a \
+                 majority was probably restored from older copies of its data directories. Keep \
+                 this directory: its entries are unchanged, and it may be the newest copy"
             ),
             Self::WithoutData(position) => write!(
                 f,

@@ -206,7 +206,7 @@ const PLAUSIBLE_MAX: u64 = 1 << 62;
 
 /// Whether a correct member could have sent this message at any time. Peers are authenticated
 /// but not trusted.
-fn is_well_formed(message: &Message) -> bool {
+pub(crate) fn is_well_formed(message: &Message) -> bool {
     let position = |at: &Position| at.term.0 < PLAUSIBLE_MAX && at.index.0 < PLAUSIBLE_MAX;
     let term = |term: &Term| term.0 < PLAUSIBLE_MAX;
     match message {

@@ -192,6 +192,9 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
                 self.cluster.count_on_hosts(HostSituation::MachineFailed);
             }
             StopReason::MachineFailed { .. } => return Err(Breach(Property::Machine, text)),
+            StopReason::LeaderLacksCommitted { .. } => {
+                return Err(Breach(Property::LeaderCompleteness, text));
+            }
             _ => end.damage = Some(text),
         }
         Ok(())

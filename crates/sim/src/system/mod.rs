@@ -225,6 +225,8 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
         self.cluster.announce(EventKind::Fault, || format!("member {id} STOPS: {reason}"));
         let has_failed = matches!(reason, StopReason::MachineFailed { .. });
         ensure!(!has_failed, Machine, "member {id} stops: {reason}");
+        let has_lost_entries = matches!(reason, StopReason::LeaderLacksCommitted { .. });
+        ensure!(!has_lost_entries, LeaderCompleteness, "member {id} stops: {reason}");
         let is_damaged = self.cluster.members[&id].is_damaged();
         if matches!(reason, StopReason::SnapshotUnusable(_)) && is_damaged {
             self.end_process(id, false);

@@ -6,6 +6,7 @@ mod answers;
 mod catching_up;
 mod delegating;
 mod flow;
+mod lost_entries;
 mod malformed;
 mod memberships;
 mod promises;
