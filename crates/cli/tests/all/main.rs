@@ -9,6 +9,7 @@ mod bench;
 mod client;
 mod command_line;
 mod common;
+mod configuration_file;
 mod continuous_backup;
 mod damage;
 mod etcdctl;

@@ -5,11 +5,11 @@
 //! `on` or `1.0`, and a switch `yes`.
 
 use super::ConfigError;
-use super::flag::{Flag, Kind};
+use super::flag::{Flag, Kind, Support};
 use super::given::Given;
 use super::options::{self, find, similar};
 use super::values::parse_integer;
-use super::yaml::{self, Entry, InvalidMerge, text_of};
+use super::yaml::{self, Entry, InvalidMerge, text_of, untagged};
 use saphyr::{Mapping, Yaml};
 
 /// The nested maps, and the prefix that their options have on the command line.
@@ -20,12 +20,22 @@ const GROUPS: [(&str, &str); 4] = [
     ("socket-options", "socket-"),
 ];
 
+/// etcd also applies these fields of its Go structs, which are its only way to name a CRL in a file.
+const GO_FIELDS: [(&str, &str, &str); 6] = [
+    ("clienttlsinfo", "crlfile", options::CLIENT_CRL_FILE.flag.name),
+    ("clienttlsinfo", "allowedcn", options::ALLOWED_CN.flag.name),
+    ("clienttlsinfo", "allowedhostname", options::CLIENT_CERT_ALLOWED_HOSTNAME.flag.name),
+    ("peertlsinfo", "crlfile", options::PEER_CRL_FILE.flag.name),
+    ("peertlsinfo", "allowedcn", options::PEER_CERT_ALLOWED_CN.flag.name),
+    ("peertlsinfo", "allowedhostname", options::PEER_CERT_ALLOWED_HOSTNAME.flag.name),
+];
+
 /// Parses `text`, the content of the file at `path`. Returns the options and the warnings.
 pub(super) fn parse(path: &str, text: &str) -> Result<(Given, Vec<String>), ConfigError> {
     // Some editors on Windows write a byte order mark.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     let mut file = File::read(path, text, MergeKeys::Expand)?;
-    let mut warnings = Vec::new();
+    let mut warnings = file.warnings;
     if !file.unknown.is_empty() {
         let keys = file.unknown.join(", ");
         warnings.push(format!("the configuration file {path}: unknown keys are ignored: {keys}"));
@@ -43,33 +53,44 @@ pub(super) fn parse(path: &str, text: &str) -> Result<(Given, Vec<String>), Conf
         }
         file.given.set(flag, explicit);
     }
+    for (flag, value) in file.go_fields.iter() {
+        if file.given.text(flag).is_none() {
+            file.given.set(flag, value);
+        }
+    }
     Ok((file.given, warnings))
 }
 
 /// How a pass over the file treats YAML's merge keys.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 enum MergeKeys {
+    #[default]
     Expand,
     Skip,
 }
 
 /// A configuration file while it is parsed.
+#[derive(Default)]
 struct File<'a> {
     path: &'a str,
     merge_keys: MergeKeys,
     given: Given,
+    /// The options in [`GO_FIELDS`]. Other keys take precedence.
+    go_fields: Given,
+    warnings: Vec<String>,
     /// Unknown keys, formatted for the warning.
     unknown: Vec<String>,
 }
 
 impl<'a> File<'a> {
     fn read(path: &'a str, text: &str, merge_keys: MergeKeys) -> Result<Self, ConfigError> {
-        let mut file = Self { path, merge_keys, given: Given::default(), unknown: Vec::new() };
-        let document = yaml::load(text).map_err(|error| file.broken(error.to_string()))?;
-        match &document {
+        let mut file = Self { path, merge_keys, ..Self::default() };
+        let text = yaml::with_required_spaces(text).map_err(|it| file.broken(it.to_string()))?;
+        let document = yaml::load(&text).map_err(|error| file.broken(error.to_string()))?;
+        match document.as_ref().map(untagged) {
             Some(Yaml::Mapping(options)) => {
                 for (key, value) in file.entries(options)? {
-                    file.add_entry(key, value)?;
+                    file.add_entry(key, untagged(value))?;
                 }
             }
             Some(other) if text_of(other).is_none_or(|text| !text.is_empty()) => {
@@ -98,6 +119,19 @@ impl<'a> File<'a> {
     fn add_entry(&mut self, key: &Yaml<'_>, value: &Yaml<'_>) -> Result<(), ConfigError> {
         // Like Go's decoder, ignore the case of keys.
         let key = text_of(key).unwrap_or_default().to_ascii_lowercase();
+        if let Yaml::Mapping(fields) = value
+            && GO_FIELDS.iter().any(|it| it.0 == key)
+        {
+            for (field, value) in self.entries(fields)? {
+                let field = text_of(field).unwrap_or_default().to_ascii_lowercase();
+                let known = GO_FIELDS.iter().find(|it| it.0 == key && it.1 == field);
+                match known.and_then(|it| find(it.2)).zip(text_of(value)) {
+                    Some((flag, text)) => self.go_fields.set(flag, text),
+                    None => self.unknown.push(format!("`{key}.{field}`")),
+                }
+            }
+            return Ok(());
+        }
         let Some((group, prefix)) = GROUPS.into_iter().find(|(group, _)| *group == key) else {
             return self.add(&key, &key, value);
         };
@@ -114,7 +148,7 @@ impl<'a> File<'a> {
                         ("", "crl-file") => options::CLIENT_CRL_FILE.name,
                         _ => &prefixed,
                     };
-                    self.add(&key, name, value)?;
+                    self.add(&key, name, untagged(value))?;
                 }
                 Ok(())
             }
@@ -140,7 +174,39 @@ impl<'a> File<'a> {
             value => text_of(value).map(|text| as_given(flag, text)),
         };
         let text = text.ok_or_else(|| self.broken(format!("{key} must be one value or a list")))?;
+        if matches!(flag.support, Support::Used) {
+            self.compare_with_etcd(key, flag, value)?;
+        }
         self.given.set(flag, text);
+        Ok(())
+    }
+
+    /// Reports a value that etcd reads differently. A value that has worked in release 0.1.5 keeps its effect.
+    fn compare_with_etcd(
+        &mut self,
+        key: &str,
+        flag: &Flag,
+        value: &Yaml<'_>,
+    ) -> Result<(), ConfigError> {
+        let items = value.as_sequence().map_or(&[][..], Vec::as_slice);
+        if let Some(tag) = items.iter().chain([value]).find_map(yaml::unsupported_tag) {
+            return Err(
+                self.broken(format!("{key} has the tag `!!{tag}`: use quoted text instead"))
+            );
+        }
+        let digits = text_of(value).unwrap_or_default().replace(['_', '+'], "");
+        let is_octal =
+            digits.starts_with('0') && u64::from_str_radix(&digits, 8).is_ok_and(|it| it > 7);
+        let difference = if is_octal && matches!(flag.kind, Kind::Integer | Kind::Duration) {
+            "is decimal for Driftless, but octal for etcd: remove the leading zero"
+        } else if items.iter().filter_map(text_of).any(|item| item.contains(',')) {
+            "has an element with a comma. Driftless splits the element there, but etcd does not"
+        } else if self.given.text(flag).is_some() {
+            "repeats an option. Driftless uses the last value, but etcd may not: remove one key"
+        } else {
+            return Ok(());
+        };
+        self.warnings.push(format!("the configuration file {}: `{key}` {difference}", self.path));
         Ok(())
     }
 }

@@ -15,8 +15,7 @@ const INTRODUCTION: &str = "\
 no option. Write durations as `1m30s`. In the tables, text in square brackets describes a default.
 
 With `--config-file`, the member reads only that YAML file, and ignores all other flags and variables. As in etcd, merge keys (`<<`) are applied, and a
-duration may be a number of nanoseconds. However, an option that is set before a merge key keeps its value, whereas etcd uses the merged value.
-The member warns if the two values differ.
+duration may be a number of nanoseconds. [A few forms of YAML](etcd.md#configuration-file) are read differently, or refused.
 
 The `--initial-*` options are used only by a member [without data](operations.md#the---initial--options).
 

@@ -9,6 +9,16 @@ use std::collections::BTreeSet;
 /// The handle of the tags that [`Loader`] gives to merge keys.
 const MERGE_HANDLE: &str = "<<";
 
+/// The errors for a space that our parser requires, and etcd's does not. The first two occur only inside
+/// brackets, where indentation has no meaning. The parser has no error codes.
+const MISSING_SPACE: [&str; 4] = [
+    "invalid indentation",
+    "invalid indentation in flow construct",
+    "':' must be followed by a valid YAML whitespace",
+    "comments must be separated from other tokens by whitespace",
+];
+const ADDED_SPACES_MAX: usize = 1000;
+
 /// A key of a map, and its value.
 pub(super) type Entry<'y> = (&'y Yaml<'y>, &'y Yaml<'y>);
 
@@ -25,6 +35,25 @@ pub(super) fn load(text: &str) -> Result<Option<Yaml<'_>>, ScanError> {
         Some(error) => Err(error.clone()),
         None => Ok(loader.0.into_documents().into_iter().next()),
     }
+}
+
+/// Adds the spaces that only our parser requires, such as before a `]` at the start of a line.
+pub(super) fn with_required_spaces(text: &str) -> Result<String, ScanError> {
+    let mut spaced = text.to_owned();
+    for _ in 0..ADDED_SPACES_MAX {
+        let Err(error) = load(&spaced) else { return Ok(spaced) };
+        let lacks_space = MISSING_SPACE.contains(&error.info());
+        let place = spaced.char_indices().nth(error.marker().index()).filter(|_| lacks_space);
+        spaced.insert(place.ok_or(error)?.0, ' ');
+    }
+    Ok(spaced)
+}
+
+/// The tag of a value, if it gives etcd another text than [`text_of`] returns.
+pub(super) fn unsupported_tag<'y>(value: &'y Yaml<'_>) -> Option<&'y str> {
+    let Yaml::Representation(text, _, Some(tag)) = value else { return None };
+    let differs = tag.suffix == "binary" || tag.suffix == "str" && text_of(value) != Some(&**text);
+    (differs && tag.is_yaml_core_schema()).then_some(tag.suffix.as_str())
 }
 
 /// The text of a scalar, which is empty for null. `None` for lists and maps.
@@ -76,7 +105,7 @@ fn expand<'y>(map: &'y Mapping<'y>, entries: &mut Vec<Entry<'y>>) -> Result<(), 
     Ok(())
 }
 
-fn untagged<'y>(value: &'y Yaml<'y>) -> &'y Yaml<'y> {
+pub(super) fn untagged<'y>(value: &'y Yaml<'y>) -> &'y Yaml<'y> {
     match value {
         Yaml::Tagged(_, value) => value,
         value => value,
