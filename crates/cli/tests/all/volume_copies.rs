@@ -124,9 +124,8 @@ fn the_member_with_the_newest_copy_stops_and_keeps_its_entries() {
     put_copies_back(&mut cluster);
     let before = last_entry(&cluster, "n2");
     // The older copies must pass the newest one's term, also if a slow machine has caused elections between the copies.
-    start(&mut cluster, &["n1", "n3"]);
-    let term: u64 = before.split(' ').nth(5).unwrap().parse().unwrap();
-    for _ in 1..term {
+    let term = |line: &str| line.split(' ').nth(5).unwrap().parse::<u64>().unwrap();
+    for _ in term(&last_entry(&cluster, "n1"))..=term(&before) {
         cluster.running.clear();
         start(&mut cluster, &["n1", "n3"]);
     }
