@@ -38,6 +38,10 @@ type member struct {
 	clientURL string
 	log       string
 	process   *exec.Cmd
+	// The member listens at peerURL, and its peers dial advertisedURL.
+	peerURL, advertisedURL string
+	// A member without a simulated disk syncs the real disk.
+	disk *disk
 }
 
 // A cluster has three members on loopback, with or without mutual TLS.
@@ -54,8 +58,8 @@ func startCluster(t *testing.T, secure bool) *cluster {
 	return startClusterOf(t, serveCommand(), secure)
 }
 
-// startClusterOf starts each member with these words.
-func startClusterOf(t *testing.T, serve []string, secure bool) *cluster {
+// startClusterOf starts each member with these words. The functions in prepare change each member before its start.
+func startClusterOf(t *testing.T, serve []string, secure bool, prepare ...func(*member)) *cluster {
 	t.Helper()
 	c := newCluster(t)
 	scheme := "http"
@@ -70,15 +74,20 @@ func startClusterOf(t *testing.T, serve []string, secure bool) *cluster {
 		if n < 3 {
 			c.members = append(c.members, &member{clientURL: url, log: filepath.Join(c.dir, fmt.Sprintf("m%d.log", n))})
 		} else {
-			peers = append(peers, fmt.Sprintf("m%d=%s", n-3, url))
+			m := c.members[n-3]
+			m.peerURL, m.advertisedURL = url, url
+			for _, change := range prepare {
+				change(m)
+			}
+			peers = append(peers, fmt.Sprintf("m%d=%s", n-3, m.advertisedURL))
 		}
 	}
 	for n, m := range c.members {
-		name, peerURL, _ := strings.Cut(peers[n], "=")
+		name, _, _ := strings.Cut(peers[n], "=")
 		m.command = append(slices.Clone(serve),
 			"--name", name, "--data-dir", filepath.Join(c.dir, name),
 			"--listen-client-urls", m.clientURL, "--advertise-client-urls", m.clientURL,
-			"--listen-peer-urls", peerURL, "--initial-advertise-peer-urls", peerURL,
+			"--listen-peer-urls", m.peerURL, "--initial-advertise-peer-urls", m.advertisedURL,
 			"--initial-cluster", strings.Join(peers, ","))
 		m.command = append(m.command, options...)
 		c.start(m)
@@ -145,7 +154,12 @@ func (c *cluster) start(m *member) {
 	m.process.Stdout, m.process.Stderr = log, log
 	// A member must not outlive a test that is killed.
 	m.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := m.process.Start(); err != nil {
+	if m.disk != nil {
+		err = m.disk.start(c.t, m.process)
+	} else {
+		err = m.process.Start()
+	}
+	if err != nil {
 		c.t.Fatalf("%v: build it with `cargo build --bins`, or name it with -program", err)
 	}
 }
@@ -158,6 +172,9 @@ func (c *cluster) signal(m *member, signal syscall.Signal) {
 }
 
 func (c *cluster) kill(m *member) {
+	if m.process == nil || m.process.Process == nil {
+		return
+	}
 	_ = m.process.Process.Kill()
 	_ = m.process.Wait()
 }
@@ -177,6 +194,13 @@ func (c *cluster) connect(options ...grpc.DialOption) *clientv3.Client {
 		c.t.Fatal(err)
 	}
 	c.t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// connectTo returns etcd's Go client for one endpoint, with its usual retries. It is closed at the end of the test.
+func connectTo(t *testing.T, endpoint string, options ...grpc.DialOption) *clientv3.Client {
+	client := must(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, Logger: zap.NewNop(), DialOptions: options}))
+	t.Cleanup(func() { client.Close() })
 	return client
 }
 

@@ -45,8 +45,7 @@ type neighbours struct {
 
 // A neighbourhood is one member's clients, and what the ordinary ones have seen.
 type neighbourhood struct {
-	t      *testing.T
-	ctx    context.Context
+	crowd
 	url    string
 	client *clientv3.Client
 	dials  atomic.Int32
@@ -54,7 +53,6 @@ type neighbourhood struct {
 	revision atomic.Int64
 	// The kinds of errors, with an example of each.
 	failures sync.Map
-	running  sync.WaitGroup
 }
 
 // TestBadNeighbours runs ordinary clients beside generated ones that cancel, stop reading, ask for much and reconnect,
@@ -92,7 +90,7 @@ func live(t *testing.T, serve []string, bad neighbours) (*sync.Map, int64) {
 	c := startClusterOf(t, serve, false)
 	serving := c.leader()
 	ctx, end := context.WithCancel(context.Background())
-	n := &neighbourhood{t: t, ctx: ctx, url: serving.clientURL}
+	n := &neighbourhood{crowd: crowd{t: t, ctx: ctx}, url: serving.clientURL}
 	defer n.running.Wait()
 	defer end()
 	n.client = must(clientv3.New(clientv3.Config{Endpoints: []string{n.url}, Logger: zap.NewNop(),
@@ -103,7 +101,7 @@ func live(t *testing.T, serve []string, bad neighbours) (*sync.Map, int64) {
 	t.Cleanup(func() { n.client.Close() })
 	n.fill()
 	n.startOrdinaryClients()
-	n.startNeighbours(bad)
+	n.startNeighbours(n.url, bad)
 	for range largePuts {
 		n.put("large/watched", bad.valueBytes)
 	}
@@ -195,15 +193,6 @@ func (n *neighbourhood) fill() {
 	}
 }
 
-// repeat runs a client until the test ends.
-func (n *neighbourhood) repeat(pause time.Duration, client func()) {
-	n.running.Go(func() {
-		for ; n.ctx.Err() == nil; time.Sleep(pause) {
-			client()
-		}
-	})
-}
-
 func (n *neighbourhood) startOrdinaryClients() {
 	often := func(kind string, call func(context.Context) (int64, error)) {
 		n.repeat(100*time.Millisecond, func() { n.call(kind, call) })
@@ -246,39 +235,6 @@ func (n *neighbourhood) watchEverything() {
 	}
 	if n.ctx.Err() == nil {
 		n.failures.Store("the watch has ended", last)
-	}
-}
-
-func (n *neighbourhood) startNeighbours(bad neighbours) {
-	large := &pb.RangeRequest{Key: []byte("large/"), RangeEnd: []byte("large0")}
-	for range bad.stalledWatchers {
-		stream := must(dial(n.t, n.url).watch.Watch(n.ctx))
-		assume(stream.Send(creation(&pb.WatchCreateRequest{Key: []byte("large/watched"), PrevKv: true})))
-		must(stream.Recv())
-	}
-	for range bad.stalledLists {
-		connection := openConnection(n.url)
-		n.t.Cleanup(func() { connection.Close() })
-		stream := must(connection.NewStream(n.ctx, &grpc.StreamDesc{}, pb.KV_Range_FullMethodName))
-		assume(stream.SendMsg(large))
-	}
-	for range bad.cancellers {
-		canceller := dial(n.t, n.url)
-		n.repeat(bad.pause, func() {
-			ctx, cancel := context.WithTimeout(n.ctx, bad.pause)
-			defer cancel()
-			_, _ = canceller.kv.Range(ctx, large)
-		})
-	}
-	for range bad.reconnectors {
-		n.repeat(5*bad.pause, func() {
-			connection := openConnection(n.url)
-			defer connection.Close()
-			if stream, err := pb.NewWatchClient(connection).Watch(n.ctx); err == nil {
-				_ = stream.Send(creation(&pb.WatchCreateRequest{Key: []byte("ordinary/key"), StartRevision: 1}))
-				_, _ = stream.Recv()
-			}
-		})
 	}
 }
 

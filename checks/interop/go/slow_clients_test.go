@@ -22,7 +22,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
@@ -124,7 +123,7 @@ func visit(t *testing.T, url string, visitors []visitor) *site {
 	s := &site{t: t, address: strings.TrimPrefix(url, "http://"), revisionsByKey: map[string][]int64{},
 		answered: map[string]bool{}, failure: map[string]string{},
 		link: &throttle{bytesPerSecond: float64(*slowClients**listBytes/3) / linkTime.Seconds()}}
-	s.client, s.proxy = s.connect(s.address, nil), startProxy(t, s.address)
+	s.client, s.proxy = connectTo(t, s.address), startProxy(t, s.address)
 	s.listedKeys = s.fill("listed/")
 	for _, v := range visitors {
 		if v.call == "deletion" {
@@ -154,7 +153,7 @@ func visit(t *testing.T, url string, visitors []visitor) *site {
 		running.Wait()
 		hasEnded.Store(true)
 	}()
-	viaProxy := s.connect(s.proxy, nil)
+	viaProxy := connectTo(t, s.proxy)
 	for round := 0; !hasEnded.Load(); round++ {
 		s.probe("the direct probes", s.client)
 		s.probe(proxyProbes, viaProxy)
@@ -215,17 +214,6 @@ backend json
 }
 
 type dialer = func(ctx context.Context, address string) (net.Conn, error)
-
-// connect returns etcd's Go client, with its usual retries.
-func (s *site) connect(address string, dial dialer) *clientv3.Client {
-	config := clientv3.Config{Endpoints: []string{address}, Logger: zap.NewNop()}
-	if dial != nil {
-		config.DialOptions = []grpc.DialOption{grpc.WithContextDialer(dial)}
-	}
-	client := must(clientv3.New(config))
-	s.t.Cleanup(func() { client.Close() })
-	return client
-}
 
 // fill writes small and large values with a total of listBytes, and returns the number of keys.
 func (s *site) fill(prefix string) (keys int) {
@@ -353,7 +341,7 @@ func (s *site) caller(ctx context.Context, v visitor, vanish func()) func(method
 			return callJSON(ctx, reader.dial, "http://"+address+"/v3/kv/"+method, request, response)
 		}
 	}
-	kv := clientv3.RetryKVClient(s.connect(address, reader.dial))
+	kv := clientv3.RetryKVClient(connectTo(s.t, address, grpc.WithContextDialer(reader.dial)))
 	return func(_ string, request, response proto.Message) (err error) {
 		var answer proto.Message
 		large := grpc.MaxCallRecvMsgSize(2 * *listBytes)
@@ -373,17 +361,26 @@ func (s *site) caller(ctx context.Context, v visitor, vanish func()) func(method
 }
 
 func callJSON(ctx context.Context, dial dialer, url string, request, response proto.Message) error {
+	text, err := postJSON(ctx, dial, url, must(protojson.Marshal(request)))
+	if err != nil {
+		return err
+	}
+	return protojson.Unmarshal(text, response)
+}
+
+// postJSON makes a call on a new connection, and returns the body of the response.
+func postJSON(ctx context.Context, dial dialer, url string, request []byte) ([]byte, error) {
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, address string) (net.Conn, error) {
 		return dial(ctx, address)
 	}}
-	answer, err := transport.RoundTrip(must(http.NewRequestWithContext(ctx, "POST", url, bytes.NewReader(must(protojson.Marshal(request))))))
+	answer, err := transport.RoundTrip(must(http.NewRequestWithContext(ctx, "POST", url, bytes.NewReader(request))))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer answer.Body.Close()
 	text, err := io.ReadAll(answer.Body)
 	if err != nil || answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s, %v: %.100s", answer.Status, err, text)
+		return nil, fmt.Errorf("%s, %v: %.100s", answer.Status, err, text)
 	}
-	return protojson.Unmarshal(text, response)
+	return text, nil
 }
