@@ -30,6 +30,7 @@ import (
 var (
 	slowClients = flag.Int("slow-clients", 48, "the number of clients in TestSlowClients")
 	mixSeed     = flag.Int64("mix-seed", 1, "the seed of the clients in TestSlowClients")
+	fullBudget  = flag.Bool("full-budget", false, "add unread lists to TestSlowClients, and require that they fill the memory budget")
 	listBytes   = flag.Int("list-bytes", 7_000_000, "the size of each list in TestSlowClients")
 )
 
@@ -41,6 +42,7 @@ const (
 	slowTime, linkTime = 8 * time.Second, 10 * time.Second
 	callTime           = 4 * time.Minute
 	probeTime          = 10 * time.Second
+	arrivalTime        = 3 * time.Second
 	proxyProbes        = "the probes through the proxy"
 )
 
@@ -75,6 +77,8 @@ type site struct {
 	slowest        string
 	longest        time.Duration
 	failure        map[string]string
+	// The server has reported at most this much memory of clients.
+	heldBytes float64
 }
 
 // TestSlowClients runs a generated mix of fast, slow, pausing and vanishing clients, with etcd and then with the program.
@@ -101,6 +105,9 @@ func TestSlowClients(t *testing.T) {
 			t.Errorf("only etcd answers %s: %s", call, failure)
 		}
 	}
+	if *fullBudget && withProgram.heldBytes <= budgetBytes {
+		t.Errorf("the test shows little, because clients have held only %.0f of the budget's %d bytes", withProgram.heldBytes, budgetBytes)
+	}
 	if len(withEtcd.answered) < len(visitors)/2 {
 		t.Error("the test shows little, because most calls fail with etcd")
 	}
@@ -113,7 +120,7 @@ func generateVisitors(random *rand.Rand) (visitors []visitor) {
 			number: number, call: pick("list", "list", "sorted list", "reading txn", "writing txn", "writing txn", "deletion"),
 			pace: pick("fast", "slow", "pausing", "pausing", "vanishing"), route: pick("direct", "proxy", "narrow link"),
 			protocol: pick("gRPC", "gRPC", "JSON"), afterBytes: 1000 + random.Intn(*listBytes/8),
-			start: time.Duration(random.Intn(3000)) * time.Millisecond,
+			start: time.Duration(random.Intn(int(arrivalTime.Milliseconds()))) * time.Millisecond,
 		})
 	}
 	return visitors
@@ -147,6 +154,12 @@ func visit(t *testing.T, url string, visitors []visitor) *site {
 			if v.pace != "vanishing" {
 				s.record(fmt.Sprintf("%+v", v), began, err)
 			}
+		})
+	}
+	if *fullBudget {
+		running.Go(func() {
+			time.Sleep(arrivalTime)
+			s.fillBudget()
 		})
 	}
 	go func() {
