@@ -27,10 +27,10 @@ type acknowledgedPut struct {
 	at       time.Time
 }
 
-func (r *trial) startWriter(via route) {
+func (r *trial) startWriter(via route, pause time.Duration) {
 	who := via.name("writer")
 	number := 0
-	r.repeat(callPause, func() {
+	r.repeat(pause, func() {
 		number++
 		key := fmt.Append(nil, watchedPrefix, who, "/", number)
 		if revision := r.create(who, via, key); revision != 0 {

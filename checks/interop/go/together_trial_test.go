@@ -77,10 +77,11 @@ func runTrial(t *testing.T, serve []string, s scenario) *outcome {
 		watchers = append(watchers, r.startWatchers(via)...)
 	}
 	if s.isQuiet {
-		r.startWriter(r.routes[0])
+		// The writer keeps the disks busy, so each other commit first waits for a running sync.
+		r.startWriter(r.routes[0], 100*time.Millisecond)
 	} else {
 		for _, via := range r.routes {
-			r.startWriter(via)
+			r.startWriter(via, callPause)
 			r.startReader(via)
 			r.startDeadHolders(via)
 		}
