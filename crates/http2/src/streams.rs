@@ -15,7 +15,6 @@ const RESET_REMEMBERED: usize = 1024;
 
 /// A stream that either side has not finished.
 #[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent facts")]
 pub(crate) struct Stream {
     pub(crate) id: u32,
     /// Whether the request has not ended.
