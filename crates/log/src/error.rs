@@ -54,7 +54,8 @@ pub enum OpenError {
     /// Durable data is damaged, so the member could break a promise.
     #[error(
         "the log is damaged: {0}; data that this member acknowledged is lost, so it must not \
-         vote with this directory: let it return with an empty one (docs/operators/recovery.md; \
+         vote with this directory. Keep it, and check the path of a separate log; only if the other \
+         members have a leader, let this one return with an empty directory (docs/operators/recovery.md; \
          for an application, `driftless app replace-disk`)"
     )]
     Damaged(Damage),
