@@ -102,7 +102,9 @@ pub(crate) fn has_living_quorum(cluster: &Cluster<'_, impl StateMachine>, group:
     let lives = |id| !cluster.lasting.is_dead(host_of(id));
     let living =
         cluster.replicas(group).map(|(_, node)| node.raft()).filter(|raft| lives(raft.id()));
-    living.max_by_key(|raft| raft.last()).is_some_and(|raft| raft.membership().is_quorum(lives))
+    // A member that has not joined yet knows no membership.
+    let informed = living.filter(|raft| !raft.membership().voters.is_empty());
+    informed.max_by_key(|raft| raft.last()).is_some_and(|raft| raft.membership().is_quorum(lives))
 }
 
 /// Whether each working host has started the members whose data it has. It needs one other host for that.
