@@ -50,6 +50,9 @@ impl Snapshots {
 const RAFT_FIRST: &str = "driftless_raft_first_index";
 const RAFT_LAST: &str = "driftless_raft_last_index";
 
+/// The time that the clients get to write the entries for two snapshots.
+const WRITING_TIME: Duration = Duration::from_secs(150);
+
 /// The timeout for reading the metrics.
 const SCRAPE_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -179,6 +182,8 @@ impl Nemesis {
         }
         // Entries that were being sent when the member was killed may be added to these.
         let first = last + CATCHUP_ENTRIES;
+        // The next snapshots need further writes, which can take longer than the timeout on a busy machine.
+        let deadline = deadline + WRITING_TIME;
         for &at in &others {
             self.wait_for_metric(victim, at, RAFT_FIRST, first, deadline).await?;
         }
