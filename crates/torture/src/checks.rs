@@ -65,10 +65,19 @@ async fn check_history(history: RegisterHistory) -> Result<(), Error> {
 
 /// Returns an error after the deadline. `what` describes the missing event.
 pub(crate) fn check_deadline(deadline: Instant, what: &str) -> Result<(), Error> {
+    check_deadline_of(TIMEOUT, deadline, what)
+}
+
+/// Like [`check_deadline`], for a wait that lasts `limit` instead of [`TIMEOUT`].
+pub(crate) fn check_deadline_of(
+    limit: Duration,
+    deadline: Instant,
+    what: &str,
+) -> Result<(), Error> {
     if Instant::now() < deadline {
         return Ok(());
     }
-    let seconds = TIMEOUT.as_secs();
+    let seconds = limit.as_secs();
     Err(Error::check(format!("{what} within {seconds} s, although there were no faults")))
 }
 

@@ -4,7 +4,7 @@
 
 use crate::clients::{SharedState, channel_to_any, with_timeout};
 use crate::error::Error;
-use crate::{TIMEOUT, checks::check_deadline};
+use crate::{TIMEOUT, checks::check_deadline_of};
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_api::client::{KvClient, LeaseClient};
@@ -113,7 +113,8 @@ async fn renew(channel: Channel, id: i64) -> Result<i64, Status> {
 /// Checks that all leases end in time, after the clients have stopped and without faults.
 pub(crate) async fn check_leases_end(shared: &SharedState) -> Result<(), Error> {
     shared.leases.borrow().check()?;
-    let deadline = Instant::now() + TIMEOUT.min(Duration::from_secs(TTL_MAX + 5));
+    let limit = TIMEOUT.min(Duration::from_secs(TTL_MAX + 5));
+    let deadline = Instant::now() + limit;
     let mut turn = 0;
     loop {
         let request = pb::RangeRequest {
@@ -128,7 +129,7 @@ pub(crate) async fn check_leases_end(shared: &SharedState) -> Result<(), Error> 
         if let Ok(0) = left {
             return Ok(());
         }
-        check_deadline(deadline, &format!("keys of leases did not disappear: {left:?}"))?;
+        check_deadline_of(limit, deadline, &format!("keys of leases did not disappear: {left:?}"))?;
         sleep(CHECK_INTERVAL).await;
     }
 }

@@ -175,17 +175,17 @@ impl Nemesis {
         let began = Instant::now();
         self.kill(victim).await;
         let others: Vec<usize> = (0..self.processes.len()).filter(|at| *at != victim).collect();
-        let deadline = began + super::TIMEOUT;
+        let limit = super::TIMEOUT;
         let mut last = 0;
         for &at in &others {
-            last = last.max(self.wait_for_metric(victim, at, RAFT_LAST, 1, deadline).await?);
+            last = last.max(self.wait_for_metric(victim, at, RAFT_LAST, 1, began, limit).await?);
         }
         // Entries that were being sent when the member was killed may be added to these.
         let first = last + CATCHUP_ENTRIES;
         // The next snapshots need further writes, which can take longer than the timeout on a busy machine.
-        let deadline = deadline + WRITING_TIME;
+        let limit = limit + WRITING_TIME;
         for &at in &others {
-            self.wait_for_metric(victim, at, RAFT_FIRST, first, deadline).await?;
+            self.wait_for_metric(victim, at, RAFT_FIRST, first, began, limit).await?;
         }
         self.restart(victim)?;
         self.long_outages += 1;
@@ -202,7 +202,8 @@ impl Nemesis {
         at: usize,
         name: &str,
         least: u64,
-        deadline: Instant,
+        began: Instant,
+        limit: Duration,
     ) -> Result<u64, Error> {
         loop {
             let value = self.metrics(at).await.map(|metrics| metrics.get(name));
@@ -212,7 +213,7 @@ impl Nemesis {
             self.check_others(killed)?;
             let member = &self.launcher.members[at].name;
             let description = format!("{member} has {name} {value:?} instead of {least} or more");
-            super::checks::check_deadline(deadline, &description)?;
+            super::checks::check_deadline_of(limit, began + limit, &description)?;
             sleep(Duration::from_millis(20)).await;
         }
     }
