@@ -5,7 +5,7 @@
 //! `UPDATE_STORIES=1 cargo test -p driftless-raft stories` to update the output, and check
 //! the difference before you commit it.
 
-mod world;
+pub(crate) mod world;
 
 use std::fmt::Write as _;
 use std::path::PathBuf;

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 #[derive(Default)]
 pub(crate) struct World {
     pub(crate) output: Vec<String>,
-    now: Time,
+    pub(crate) now: Time,
     flags: Vec<String>,
     members: BTreeMap<NodeId, Member>,
     links: BTreeMap<(NodeId, NodeId), VecDeque<Message>>,
@@ -140,20 +140,24 @@ impl World {
 
     fn live(&mut self, micros: u64) {
         let end = self.now.after(micros);
-        loop {
-            self.run();
-            let up =
-                self.members.iter().filter_map(|(&id, member)| Some((id, member.raft.as_ref()?)));
-            let next = up.filter_map(|(id, raft)| Some((raft.deadline()?, id))).min();
-            match next {
-                Some((at, id)) if at <= end => {
-                    self.now = self.now.max(at);
-                    self.step(id, Input::Wake);
-                }
-                _ => break,
-            }
+        self.run();
+        while self.next_deadline().is_some_and(|(at, _)| at <= end) {
+            self.wake_next();
         }
         self.now = end;
+    }
+
+    /// Advances the clock to the next deadline, wakes that member, and runs until nothing is left to do.
+    pub(crate) fn wake_next(&mut self) {
+        let (at, id) = self.next_deadline().expect("a deadline");
+        self.now = self.now.max(at);
+        self.step(id, Input::Wake);
+        self.run();
+    }
+
+    fn next_deadline(&self) -> Option<(Time, NodeId)> {
+        let members = self.members.iter();
+        members.filter_map(|(&id, member)| Some((member.raft.as_ref()?.deadline()?, id))).min()
     }
 
     fn sync_one(&mut self, id: NodeId) -> bool {
@@ -400,7 +404,7 @@ impl World {
         self.members.get_mut(&id).unwrap()
     }
 
-    fn raft(&self, id: NodeId) -> &Raft {
+    pub(crate) fn raft(&self, id: NodeId) -> &Raft {
         self.members[&id].raft.as_ref().expect("a member that is up")
     }
 }
