@@ -4,10 +4,14 @@ use crate::wait::{TIMEOUT, eventually};
 use std::borrow::BorrowMut;
 use std::ffi::OsStr;
 use std::io::{BufRead as _, BufReader, Read, Write as _};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread;
 use std::time::Instant;
+
+/// The child of each [`Process`].
+static CHILDREN: Mutex<Vec<Weak<Mutex<Child>>>> = Mutex::new(Vec::new());
 
 /// A command without those environment variables of the caller that configure a member or a client.
 pub fn command(program: impl AsRef<OsStr>) -> Command {
@@ -25,7 +29,8 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 
 /// A child process. It is killed on drop.
 pub struct Process {
-    child: Child,
+    child: Arc<Mutex<Child>>,
+    input: Option<ChildStdin>,
     lines: Receiver<String>,
     /// The lines that have been read so far.
     pub output: Vec<String>,
@@ -48,12 +53,15 @@ impl Process {
         let (sender, lines) = channel();
         forward_lines(child.stdout.take(), sender.clone());
         forward_lines(child.stderr.take(), sender);
-        Self { child, lines, output: Vec::new() }
+        let input = child.stdin.take();
+        let child = Arc::new(Mutex::new(child));
+        lock(&CHILDREN).push(Arc::downgrade(&child));
+        Self { child, input, lines, output: Vec::new() }
     }
 
     /// The process ID.
     pub fn pid(&self) -> i32 {
-        self.child.id() as i32
+        lock(&self.child).id() as i32
     }
 
     /// Waits for a line that contains `words`.
@@ -86,7 +94,7 @@ impl Process {
     /// Sends a line to an [interactive](Self::spawn_interactive) program, and returns its next line.
     #[track_caller]
     pub fn ask(&mut self, line: &str) -> String {
-        let input = self.child.stdin.as_mut().expect("the process is interactive");
+        let input = self.input.as_mut().expect("the process is interactive");
         // If the process has ended, `expect` reports that.
         let _ = writeln!(input, "{line}");
         self.expect("")
@@ -94,13 +102,13 @@ impl Process {
 
     /// The exit status, if the process has ended.
     pub fn status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("own child")
+        lock(&self.child).try_wait().expect("own child")
     }
 
     /// Closes its input, waits until it ends, and reads the rest of its output.
     #[track_caller]
     pub fn ended(&mut self) -> ExitStatus {
-        drop(self.child.stdin.take());
+        drop(self.input.take());
         let status = eventually("the process ends", || self.status());
         self.output.extend(self.lines.iter());
         status
@@ -108,8 +116,9 @@ impl Process {
 
     /// Ends it with SIGKILL, unless it has ended.
     pub fn kill(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        let _ = lock(&self.child).kill();
+        drop(self.input.take());
+        let _ = lock(&self.child).wait();
     }
 }
 
@@ -117,6 +126,17 @@ impl Drop for Process {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// Kills every [`Process`], before an exit that runs no destructors.
+pub(crate) fn kill_all() {
+    for child in lock(&CHILDREN).iter().filter_map(Weak::upgrade) {
+        let _ = lock(&child).kill();
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn forward_lines(stream: Option<impl Read + Send + 'static>, sender: Sender<String>) {

@@ -31,3 +31,8 @@ pub async fn eventually_async<T>(what: &str, mut found: impl AsyncFnMut() -> Opt
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
+
+/// Polls until a condition holds, in a Tokio runtime.
+pub async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
+    eventually_async(what, async || holds().then_some(())).await;
+}
