@@ -1,10 +1,10 @@
 //! Three processes count while the leader is killed repeatedly. No acknowledged increment may be
 //! lost, and none may be applied twice.
 
-use driftless_harness::{Process, TIMEOUT, command, reserve_port};
+use driftless_harness::{Cluster, Process, TIMEOUT};
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::TcpStream;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, mpsc};
 use std::thread;
@@ -14,52 +14,28 @@ const MEMBERS: usize = 3;
 const CLIENTS_EACH: usize = 4;
 const ROUNDS: usize = 5;
 
-struct Cluster {
-    directory: tempfile::TempDir,
-    peers: Vec<SocketAddr>,
-    clients: Vec<SocketAddr>,
-    processes: Vec<Option<Process>>,
+/// Starts a member, counted from 0, and waits until it accepts clients.
+fn start(cluster: &Cluster, member: usize) -> Process {
+    let id = (member + 1).to_string();
+    let arguments = [&id, &cluster.peers(), address(cluster, member), &id];
+    let mut process = Process::spawn(cluster.command(env!("CARGO_BIN_EXE_counter"), &arguments));
+    process.expect("ready");
+    process
 }
 
-impl Cluster {
-    fn start() -> Self {
-        let address = |_| SocketAddr::from(([127, 0, 0, 1], reserve_port()));
-        let mut cluster = Self {
-            directory: tempfile::tempdir().unwrap(),
-            peers: (0..MEMBERS).map(address).collect(),
-            clients: (0..MEMBERS).map(address).collect(),
-            processes: (0..MEMBERS).map(|_| None).collect(),
-        };
-        for member in 0..MEMBERS {
-            cluster.start_member(member);
-        }
-        cluster
-    }
+fn address(cluster: &Cluster, member: usize) -> &str {
+    &cluster.member(member + 1).client_address
+}
 
-    /// Starts a member, and waits until it accepts clients.
-    fn start_member(&mut self, member: usize) {
-        let peers: Vec<String> = self.peers.iter().map(SocketAddr::to_string).collect();
-        let mut counter = command(env!("CARGO_BIN_EXE_counter"));
-        counter.args([(member + 1).to_string(), peers.join(","), self.clients[member].to_string()]);
-        counter.arg(self.directory.path().join(member.to_string()));
-        self.processes[member].insert(Process::spawn(counter)).expect("ready");
-    }
-
-    /// Kills a member with SIGKILL.
-    fn kill(&mut self, member: usize) {
-        self.processes[member] = None;
-    }
-
-    fn request(&self, member: usize, what: &str) -> u64 {
-        let answer = Connection::open(self.clients[member]).unwrap().request(what).unwrap();
-        answer.parse().unwrap_or_else(|_| panic!("{what}: {answer}"))
-    }
+fn request(cluster: &Cluster, member: usize, what: &str) -> u64 {
+    let answer = Connection::open(address(cluster, member)).unwrap().request(what).unwrap();
+    answer.parse().unwrap_or_else(|_| panic!("{what}: {answer}"))
 }
 
 struct Connection(BufReader<TcpStream>);
 
 impl Connection {
-    fn open(address: SocketAddr) -> io::Result<Self> {
+    fn open(address: &str) -> io::Result<Self> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(TIMEOUT))?;
@@ -87,12 +63,7 @@ enum ClientResult {
 }
 
 /// Sends increments to `member` until `stop` is set.
-fn count(
-    member: usize,
-    address: SocketAddr,
-    stop: &AtomicBool,
-    results: &mpsc::Sender<ClientResult>,
-) {
+fn count(member: usize, address: &str, stop: &AtomicBool, results: &mpsc::Sender<ClientResult>) {
     while !stop.load(Ordering::Relaxed) {
         let Ok(mut connection) = Connection::open(address) else {
             thread::yield_now(); // The member is not running.
@@ -167,13 +138,15 @@ impl Totals {
 
 #[test]
 fn acknowledged_increments_are_applied_exactly_once() {
-    let mut cluster = Cluster::start();
+    let cluster = Cluster::of(MEMBERS);
+    let mut processes: Vec<_> = (0..MEMBERS).map(|member| start(&cluster, member)).collect();
     let stop = Arc::new(AtomicBool::new(false));
     let (sender, results) = mpsc::channel();
     let mut clients = Vec::new();
     for member in (0..MEMBERS).flat_map(|member| [member; CLIENTS_EACH]) {
-        let (address, stop, sender) = (cluster.clients[member], stop.clone(), sender.clone());
-        clients.push(thread::spawn(move || count(member, address, &stop, &sender)));
+        let address = address(&cluster, member).to_owned();
+        let (stop, sender) = (stop.clone(), sender.clone());
+        clients.push(thread::spawn(move || count(member, &address, &stop, &sender)));
     }
     drop(sender);
 
@@ -181,12 +154,12 @@ fn acknowledged_increments_are_applied_exactly_once() {
     let mut member = 0;
     for _ in 0..ROUNDS {
         totals.wait_for(100, &results, None);
-        let leader = usize::try_from(cluster.request(member, "leader")).unwrap() - 1;
+        let leader = usize::try_from(request(&cluster, member, "leader")).unwrap() - 1;
         totals.kills[leader] += 1;
-        cluster.kill(leader);
+        processes[leader].kill();
         // The other members elect a leader and complete the pending requests.
         totals.wait_for(100, &results, Some(leader));
-        cluster.start_member(leader);
+        processes[leader] = start(&cluster, leader);
         member = (leader + 1) % MEMBERS;
     }
     totals.wait_for(100, &results, None);
@@ -199,9 +172,9 @@ fn acknowledged_increments_are_applied_exactly_once() {
     }
 
     let acknowledged = totals.counts.len() as u64;
-    let counted = cluster.request(0, "get");
+    let counted = request(&cluster, 0, "get");
     for member in 1..MEMBERS {
-        assert_eq!(cluster.request(member, "get"), counted, "member {}", member + 1);
+        assert_eq!(request(&cluster, member, "get"), counted, "member {}", member + 1);
     }
     let unknown = totals.unknown.iter().sum::<usize>() as u64;
     assert!(unknown > 0, "no request was interrupted, so the kills had no effect");

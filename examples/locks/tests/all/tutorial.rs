@@ -97,6 +97,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
 #[tokio::test]
 async fn processes_and_clients() -> Result<(), Box<dyn Error>> {
     let addresses = || [(); 3].map(|()| format!("127.0.0.1:{}", reserve_port()));
+    driftless_harness::limit_test_time();
     let (peers, clients, temporary) = (addresses(), addresses(), tempfile::tempdir()?);
     let mut members = Vec::new();
     for (id, client_address) in (1..).zip(&clients) {

@@ -130,7 +130,7 @@ fn a_key_expires_but_never_early() {
         writer.write(
             format!("MULTI\r\nSET a 1 PX 5\r\n{then}\r\nSET later 1 PX 10\r\nEXEC\r\n").as_bytes(),
         );
-        while !writer.shown().starts_with('*') {}
+        while !writer.reply().expect("an open connection").to_string().starts_with('*') {}
         eventually("the later key expires", || (reader.ask("EXISTS later") == ":0").then_some(()));
         assert_eq!(reader.ask("EXISTS a"), ":1", "{then}");
     }

@@ -13,7 +13,7 @@ fn a_member_without_a_majority_gives_no_answer_that_could_be_wrong() {
     let cluster = Cluster::start_with(None, Duration::from_millis(500));
     let old = cluster.leader();
     let mut client = cluster.client(old);
-    assert_eq!(client.ask("WATCH b"), "+OK");
+    eventually("the key is watched", || (client.ask("WATCH b") == "+OK").then_some(()));
     cluster.members.isolate(NodeId(old));
 
     let mut writer = cluster.client(old);

@@ -10,6 +10,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 pub(crate) fn program(directory: &Path, arguments: &str) -> Command {
+    driftless_harness::limit_test_time();
     let mut program = command(env!("CARGO_BIN_EXE_driftless-redis"));
     program.current_dir(directory).args(arguments.split(' '));
     program

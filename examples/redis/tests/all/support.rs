@@ -119,6 +119,7 @@ impl Cluster {
     }
 
     pub(crate) fn start_with(password: Option<&str>, timeout: Duration) -> Self {
+        driftless_harness::limit_test_time();
         let options = |id| {
             let mut options = LocalCluster::<Typed<Store>>::options(id);
             options.command_bytes_max = COMMAND_BYTES_MAX;

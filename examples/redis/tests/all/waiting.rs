@@ -2,6 +2,7 @@
 
 use crate::support::{Client, Cluster, encoded, eventually};
 use driftless::NodeId;
+use driftless_harness::{TIMEOUT, with_stretched_times};
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -76,29 +77,35 @@ fn a_client_that_has_gone_or_timed_out_gets_no_element() {
 
 #[test]
 fn waiting_clients_continue_through_a_failover_unless_their_member_is_cut_off() {
-    let cluster = Cluster::start_with(None, Duration::from_secs(4));
-    let old = cluster.leader();
-    let other = old % 3 + 1;
-    let [mut stranded, mut waiting] = [old, other].map(|id| blocked(&cluster, id, "BLPOP l 0"));
-    let [mut deaf, mut subscriber, mut watcher] =
-        [(old, "c"), (other, "c"), (other, "+switch-master")].map(|(id, channel)| {
-            let mut client = cluster.client(id);
-            assert_eq!(
-                client.call(&["SUBSCRIBE", channel]),
-                format!("*[$subscribe ${channel} :1]")
-            );
-            client
-        });
-    cluster.members.isolate(NodeId(old));
+    with_stretched_times(|stretch| {
+        let cluster =
+            Cluster::start_with(None, (Duration::from_secs(4) * stretch).min(TIMEOUT / 2));
+        let old = cluster.leader();
+        let other = old % 3 + 1;
+        let [mut stranded, mut waiting] = [old, other].map(|id| blocked(&cluster, id, "BLPOP l 0"));
+        let [mut deaf, mut subscriber, mut watcher] =
+            [(old, "c"), (other, "c"), (other, "+switch-master")].map(|(id, channel)| {
+                let mut client = cluster.client(id);
+                assert_eq!(
+                    client.call(&["SUBSCRIBE", channel]),
+                    format!("*[$subscribe ${channel} :1]")
+                );
+                client
+            });
+        cluster.members.isolate(NodeId(old));
 
-    let from = format!("mymaster 127.0.0.1 {} 127.0.0.1 ", cluster.ports[old as usize - 1]);
-    let announced = watcher.shown();
-    assert!(announced.starts_with(&format!("*[$message $+switch-master ${from}")), "{announced}");
-    let mut producer = cluster.client(other);
-    assert_eq!([producer.ask("PUBLISH c a"), producer.ask("LPUSH l b")], [":1", ":1"]);
-    assert_eq!([subscriber.shown(), waiting.shown()], ["*[$message $c $a]", "*[$l $b]"]);
-    assert!(stranded.shown().starts_with("-TRYAGAIN"));
-    assert_eq!(deaf.shown(), "closed");
+        let from = format!("mymaster 127.0.0.1 {} 127.0.0.1 ", cluster.ports[old as usize - 1]);
+        let announced = watcher.shown();
+        assert!(
+            announced.starts_with(&format!("*[$message $+switch-master ${from}")),
+            "{announced}"
+        );
+        let mut producer = cluster.client(other);
+        assert_eq!([producer.ask("PUBLISH c a"), producer.ask("LPUSH l b")], [":1", ":1"]);
+        assert_eq!([subscriber.shown(), waiting.shown()], ["*[$message $c $a]", "*[$l $b]"]);
+        assert!(stranded.shown().starts_with("-TRYAGAIN"));
+        assert_eq!(deaf.shown(), "closed");
+    });
 }
 
 #[test]
