@@ -284,7 +284,7 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_busy_member_is_retried_until_the_deadline() {
         let calls = Cell::new(0);
         let deadline = Instant::now() + Duration::from_millis(300);

@@ -249,9 +249,8 @@ mod tests {
             ["access.log", "access.log.1"].map(|name| directory.path().join(name));
         let log = AccessLog::open(&path).unwrap();
         log.sender().add(record(b"first"));
-        while std::fs::metadata(&path).unwrap().len() == 0 {
-            std::thread::sleep(Duration::from_millis(5));
-        }
+        let is_written = || (std::fs::metadata(&path).unwrap().len() > 0).then_some(());
+        driftless_harness::eventually("the record is written", is_written);
         std::fs::rename(&path, &rotated).unwrap();
         log.sender().add(record(b"second"));
         let sender = log.sender();

@@ -3,6 +3,7 @@
 use crate::support::{
     Server, put_request, range_request, start, start_on, start_with, watch_request,
 };
+use driftless_harness::{TIMEOUT, with_stretched_times_async};
 use driftless_kv::Command;
 use driftless_kv::auth::{AuthCommand, TokenKey};
 use driftless_server::grpc::{Kind, METHODS};
@@ -200,39 +201,46 @@ async fn a_token_is_valid_on_all_members_until_the_password_changes() {
 }
 
 async fn next(responses: &mut tonic::Streaming<pb::WatchResponse>) -> pb::WatchResponse {
-    let next = tokio::time::timeout(Duration::from_secs(10), responses.message());
+    let next = tokio::time::timeout(TIMEOUT, responses.message());
     next.await.expect("a response").unwrap().expect("an open stream")
 }
 
-#[tokio::test]
-async fn an_open_watch_stream_outlasts_the_ttl_of_its_token_but_not_the_password() {
-    let mut limits = limits();
-    limits.auth.tokens = driftless_server::TokenType::Simple { ttl: Duration::from_secs(1) };
-    let server = start_with(limits, ConnectionLimits::default()).await;
-    enable(&server).await;
-    let alice = log_in(&server, "alice").await;
-    let (requests, receiver) = mpsc::channel(8);
-    let mut client = WatchClient::new(alice.clone());
-    let mut responses = client.watch(ReceiverStream::new(receiver)).await.unwrap().into_inner();
-    let mut is_accepted = async |key: &str| {
-        let request_union = Some(RequestUnion::CreateRequest(watch_request(key, "")));
-        requests.send(pb::WatchRequest { request_union }).await.unwrap();
-        loop {
-            let response = next(&mut responses).await;
-            if response.created {
-                return !response.canceled;
+#[test]
+fn an_open_watch_stream_outlasts_the_ttl_of_its_token_but_not_the_password() {
+    with_stretched_times_async(async |stretch| {
+        let mut limits = limits();
+        limits.auth.tokens =
+            driftless_server::TokenType::Simple { ttl: Duration::from_secs(1) * stretch };
+        let server = start_with(limits, ConnectionLimits::default()).await;
+        enable(&server).await;
+        let alice = log_in(&server, "alice").await;
+        let (requests, receiver) = mpsc::channel(8);
+        let mut client = WatchClient::new(alice.clone());
+        let mut responses = client.watch(ReceiverStream::new(receiver)).await.unwrap().into_inner();
+        let mut is_accepted = async |key: &str| {
+            let request_union = Some(RequestUnion::CreateRequest(watch_request(key, "")));
+            requests.send(pb::WatchRequest { request_union }).await.unwrap();
+            loop {
+                let response = next(&mut responses).await;
+                if response.created {
+                    return !response.canceled;
+                }
             }
-        }
-    };
-    assert!(is_accepted("a").await);
-    // A call would extend the token.
-    tokio::time::sleep(Duration::from_millis(2_100)).await;
-    assert_eq!(refusal(KvClient::new(alice).range(range_request("a", "")).await), INVALID_TOKEN);
-    assert!(is_accepted("a").await);
-    assert!(!is_accepted("b").await);
-    let change = pb::AuthUserChangePasswordRequest { name: "alice".into(), ..Default::default() };
-    AuthClient::new(log_in(&server, "root").await).user_change_password(change).await.unwrap();
-    assert!(!is_accepted("a").await);
+        };
+        assert!(is_accepted("a").await);
+        // A call would extend the token.
+        tokio::time::sleep(Duration::from_millis(2_100) * stretch).await;
+        assert_eq!(
+            refusal(KvClient::new(alice).range(range_request("a", "")).await),
+            INVALID_TOKEN
+        );
+        assert!(is_accepted("a").await);
+        assert!(!is_accepted("b").await);
+        let change =
+            pb::AuthUserChangePasswordRequest { name: "alice".into(), ..Default::default() };
+        AuthClient::new(log_in(&server, "root").await).user_change_password(change).await.unwrap();
+        assert!(!is_accepted("a").await);
+    });
 }
 
 #[tokio::test]

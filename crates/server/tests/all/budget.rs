@@ -3,6 +3,7 @@
 use crate::http2::{call, connect};
 use crate::support::{Server, put_command, put_request, range_request, start, start_with};
 use bytes::Bytes;
+use driftless_harness::wait_until;
 use driftless_server::grpc::encode;
 use driftless_server::{ConnectionLimits, Limits, pb};
 use h2::RecvStream;
@@ -11,21 +12,13 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 
 pub const MIB: usize = 1 << 20;
 const PUT: &str = "/etcdserverpb.KV/Put";
 
 pub fn used_bytes(server: &Server) -> usize {
     server.metric("driftless_client_memory_bytes").parse().unwrap()
-}
-
-pub async fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !holds() {
-        assert!(Instant::now() < deadline, "{what}");
-        sleep(Duration::from_millis(20)).await;
-    }
 }
 
 /// Makes a call, and returns the body of its response unread.

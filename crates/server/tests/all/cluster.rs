@@ -4,6 +4,7 @@
 use crate::support::{CLUSTER, MEMBER, Server, put_request, range_request, start, start_with};
 use driftless::RequestError;
 use driftless::raft::{ChangeRefusal, NodeId, TransferRefusal};
+use driftless_harness::TIMEOUT;
 use driftless_kv::{Command, MemberAttributes};
 use driftless_server::pb::client::MaintenanceClient;
 use driftless_server::pb::{self, Member};
@@ -71,7 +72,7 @@ async fn until(mut holds: impl FnMut() -> bool) {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), waiting).await.expect("expected state");
+    tokio::time::timeout(TIMEOUT, waiting).await.expect("expected state");
 }
 
 #[tokio::test]
@@ -221,7 +222,7 @@ async fn a_learner_serves_the_same_calls_as_in_etcd() {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), waiting).await.expect("learner role");
+    tokio::time::timeout(TIMEOUT, waiting).await.expect("learner role");
     refused(kv.range(range_request("k", "")).await, Code::FailedPrecondition, text);
     refused(kv.put(put_request("k", "w")).await, Code::FailedPrecondition, text);
     refused(add(&server, NEW, false).await, Code::FailedPrecondition, text);

@@ -1,6 +1,7 @@
 //! Client connections: their lifetime and their transports.
 
 use crate::support::{start, start_with};
+use driftless_harness::with_stretched_times_async;
 use driftless_server::{ConnectionLimits, Limits, Listener, UnixSocket, serve_connections};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +12,28 @@ use tonic::Code;
 
 /// A monitoring system keeps its connection open and sends a request twice a minute or less
 /// often.
-#[tokio::test]
-async fn a_connection_stays_open_between_requests() {
-    let limits =
-        ConnectionLimits { first_word: Duration::from_millis(100), ..ConnectionLimits::default() };
-    let server = start_with(Limits::default(), limits).await;
-    let mut stream = TcpStream::connect(server.address).await.unwrap();
-    for _ in 0..2 {
-        stream.write_all(b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"\r\n\r\nok\n") {
-            assert_ne!(stream.read_buf(&mut answer).await.unwrap(), 0, "the connection was closed");
+#[test]
+fn a_connection_stays_open_between_requests() {
+    with_stretched_times_async(async |stretch| {
+        let limits = ConnectionLimits {
+            first_word: Duration::from_millis(100) * stretch,
+            ..ConnectionLimits::default()
+        };
+        let server = start_with(Limits::default(), limits).await;
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
+        for _ in 0..2 {
+            stream.write_all(b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+            let mut answer = Vec::new();
+            while !answer.ends_with(b"\r\n\r\nok\n") {
+                assert_ne!(
+                    stream.read_buf(&mut answer).await.unwrap(),
+                    0,
+                    "the connection was closed"
+                );
+            }
+            tokio::time::sleep(Duration::from_millis(300) * stretch).await;
         }
-        tokio::time::sleep(Duration::from_millis(300)).await;
-    }
+    });
 }
 
 #[tokio::test]

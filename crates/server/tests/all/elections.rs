@@ -1,8 +1,8 @@
 //! `v3electionpb.Election` over a socket. Waiting is tested with locks, which use the same queue.
 
 use crate::support::{Server, start, text};
+use driftless_harness::{TIMEOUT, wait_until};
 use driftless_server::pb;
-use std::time::Duration;
 use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 
@@ -39,7 +39,7 @@ fn assert_refused<T: std::fmt::Debug>(result: Result<T, Status>, message: &str) 
 #[tokio::test]
 async fn a_leader_has_a_value_until_it_resigns() {
     let server = start().await;
-    server.grant(7, 60).await;
+    server.grant(7, 600).await;
     assert_refused(leader(&server).await, "election: no leader");
     let key = campaign(&server, 7, "one").await;
     let expected = pb::LeaderKey { name: "e".into(), key: "e/7".into(), rev: 2, lease: 7 };
@@ -70,7 +70,7 @@ async fn a_request_needs_the_key_of_the_leader() {
 }
 
 async fn next(leaders: &mut Streaming<pb::LeaderResponse>) -> (String, String, i64) {
-    let response = timeout(Duration::from_secs(20), leaders.message()).await.expect("a leader");
+    let response = timeout(TIMEOUT, leaders.message()).await.expect("a leader");
     let response = response.unwrap().expect("an open stream");
     let kv = response.kv.unwrap();
     (text(&kv.key), text(&kv.value), response.header.unwrap().revision)
@@ -79,13 +79,14 @@ async fn next(leaders: &mut Streaming<pb::LeaderResponse>) -> (String, String, i
 #[tokio::test]
 async fn observers_see_each_leader_and_each_value() {
     let server = start().await;
-    server.grant(7, 60).await;
-    server.grant(8, 60).await;
+    server.grant(7, 600).await;
+    server.grant(8, 600).await;
     let request = pb::LeaderRequest { name: "e".into() };
     let mut early = server.elections().observe(request.clone()).await.unwrap().into_inner();
-    while server.metric("etcd_debugging_mvcc_watcher_total") != "1" {
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    wait_until("the observer watches", || {
+        server.metric("etcd_debugging_mvcc_watcher_total") == "1"
+    })
+    .await;
     let first = campaign(&server, 7, "a").await;
     assert_eq!(next(&mut early).await, ("e/7".into(), "a".into(), 2));
     let mut late = server.elections().observe(request).await.unwrap().into_inner();

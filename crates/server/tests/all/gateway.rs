@@ -1,7 +1,8 @@
 //! The JSON gateway over HTTP/1.1 and HTTP/2. The conversion itself is tested in the library.
 
-use crate::support::{MEMBER, Server, start, start_with};
+use crate::support::{MEMBER, Server, patient_connections, start, start_with};
 use bytes::Bytes;
+use driftless_harness::{TIMEOUT, with_stretched_times_async};
 use driftless_server::config::AllowList;
 use driftless_server::{ConnectionLimits, HttpAccess, Limits};
 use serde_json::{Value, json};
@@ -10,8 +11,6 @@ use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-
-const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Sends a request over HTTP/1.1. Returns the status code, the headers and the body.
 async fn exchange(server: &Server, head: &str, body: &[u8]) -> (u16, String, String) {
@@ -179,7 +178,7 @@ async fn open_watch(server: &Server, body: &str) -> Stream {
 
 async fn next_line(stream: &mut Stream) -> Option<Value> {
     loop {
-        let line = timeout(TIMEOUT, stream.next_line()).await.expect("a line within 10 s");
+        let line = timeout(TIMEOUT, stream.next_line()).await.expect("a line");
         match line.unwrap() {
             Some(line) if line.starts_with('{') => return serde_json::from_str(&line).unwrap(),
             Some(line) if line != "0" => {}
@@ -311,7 +310,7 @@ async fn http2_works_too() {
 }
 
 fn with_access(access: HttpAccess) -> ConnectionLimits {
-    ConnectionLimits { http: Arc::new(access), ..ConnectionLimits::default() }
+    ConnectionLimits { http: Arc::new(access), ..patient_connections() }
 }
 
 #[tokio::test]
@@ -340,45 +339,49 @@ async fn the_gateway_can_be_disabled() {
     let server = start_with(Limits::default(), with_access(access)).await;
     let head = "GET /v3/kv/range HTTP/1.1\r\nHost: x";
     assert_eq!(exchange(&server, head, b"").await.0, 404);
-    let operator = ConnectionLimits { operator_only: true, ..ConnectionLimits::default() };
+    let operator = ConnectionLimits { operator_only: true, ..patient_connections() };
     let server = start_with(Limits::default(), operator).await;
     assert_eq!(exchange(&server, head, b"").await.0, 404);
 }
 
-#[tokio::test]
-async fn long_and_slow_requests_are_refused_early() {
-    let connections =
-        ConnectionLimits { first_word: Duration::from_millis(300), ..ConnectionLimits::default() };
-    // Only the timeout of the connection can end these requests.
-    let limits = Limits { request_timeout: Duration::from_secs(3600), ..Limits::default() };
-    let server = start_with(limits, connections).await;
-    let put = "POST /v3/kv/put HTTP/1.1\r\nHost: x\r\n";
-    // Announced, and endless.
-    let head = format!("{put}Content-Length: 9000000000");
-    assert_eq!(exchange(&server, &head, b"{").await.0, 429);
-    let endless = [b"a00000\r\n{\"key\":\"".to_vec(), vec![b'a'; 9 << 20]].concat();
-    let head = format!("{put}Transfer-Encoding: chunked");
-    assert_eq!(exchange(&server, &head, &endless).await.0, 429);
-    // Spaces are not a message either.
-    let spaces = [b"a00000\r\n".to_vec(), vec![b' '; 9 << 20]].concat();
-    assert_eq!(exchange(&server, &head, &spaces).await.0, 429);
-    // The rest never arrives.
-    let head = format!("{put}Content-Length: 100");
-    for body in ["", "{\"key\":"] {
-        assert_eq!(exchange(&server, &head, body.as_bytes()).await.0, 504);
-    }
+#[test]
+fn long_and_slow_requests_are_refused_early() {
+    with_stretched_times_async(async |stretch| {
+        let connections = ConnectionLimits {
+            first_word: Duration::from_millis(300) * stretch,
+            ..patient_connections()
+        };
+        // Only the timeout of the connection can end these requests.
+        let limits = Limits { request_timeout: Duration::from_secs(3600), ..Limits::default() };
+        let server = start_with(limits, connections).await;
+        let put = "POST /v3/kv/put HTTP/1.1\r\nHost: x\r\n";
+        // Announced, and endless.
+        let head = format!("{put}Content-Length: 9000000000");
+        assert_eq!(exchange(&server, &head, b"{").await.0, 429);
+        let endless = [b"a00000\r\n{\"key\":\"".to_vec(), vec![b'a'; 9 << 20]].concat();
+        let head = format!("{put}Transfer-Encoding: chunked");
+        assert_eq!(exchange(&server, &head, &endless).await.0, 429);
+        // Spaces are not a message either.
+        let spaces = [b"a00000\r\n".to_vec(), vec![b' '; 9 << 20]].concat();
+        assert_eq!(exchange(&server, &head, &spaces).await.0, 429);
+        // The rest never arrives.
+        let head = format!("{put}Content-Length: 100");
+        for body in ["", "{\"key\":"] {
+            assert_eq!(exchange(&server, &head, body.as_bytes()).await.0, 504);
+        }
 
-    // The limits for values are those of gRPC.
-    for (bytes, code, text) in [
-        (1_400_000, 200, ""),
-        (1_700_000, 400, "etcdserver: request is too large"),
-        (2_200_000, 429, "grpc: received message larger than max (2200008 vs. 2097152)"),
-    ] {
-        let value = "AAAA".repeat(bytes / 3) + ["", "AA==", "AAA="][bytes % 3];
-        let put = format!(r#"{{"key":"aw==","value":"{value}"}}"#);
-        let (found, answer) = post(&server, "/v3/kv/put", &put).await;
-        assert_eq!((found, answer["message"].as_str().unwrap_or_default()), (code, text));
-    }
+        // The limits for values are those of gRPC.
+        for (bytes, code, text) in [
+            (1_400_000, 200, ""),
+            (1_700_000, 400, "etcdserver: request is too large"),
+            (2_200_000, 429, "grpc: received message larger than max (2200008 vs. 2097152)"),
+        ] {
+            let value = "AAAA".repeat(bytes / 3) + ["", "AA==", "AAA="][bytes % 3];
+            let put = format!(r#"{{"key":"aw==","value":"{value}"}}"#);
+            let (found, answer) = post(&server, "/v3/kv/put", &put).await;
+            assert_eq!((found, answer["message"].as_str().unwrap_or_default()), (code, text));
+        }
+    });
 }
 
 /// Otherwise the memory of its response would never be free.
@@ -388,7 +391,7 @@ async fn a_client_that_does_not_read_its_response_is_disconnected() {
         return;
     }
     let write_timeout = Duration::from_millis(200);
-    let limits = ConnectionLimits { write_timeout, ..ConnectionLimits::default() };
+    let limits = ConnectionLimits { write_timeout, ..patient_connections() };
     let server = start_with(Limits::default(), limits).await;
     for key in ["a", "b", "c", "d", "e", "f", "g", "h"] {
         server.put(key, &"x".repeat(1_000_000)).await;

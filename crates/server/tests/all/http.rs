@@ -2,6 +2,7 @@
 
 use crate::support::{MEMBER, Server, put_request, range_request, start, start_with};
 use driftless::RequestError;
+use driftless_harness::TIMEOUT;
 use driftless_kv::{Command, MemberAttributes};
 use driftless_server::pb::{
     AlarmAction, AlarmMember, AlarmRequest, AlarmType, DefragmentRequest, DowngradeInfo,
@@ -79,7 +80,7 @@ async fn a_learner_is_not_ready() {
     let text = "[-]non_learner failed: not supported for learner\nreadyz check failed\n";
     let refused =
         async { while get(&server, "/readyz/non_learner").await != (503, text.into()) {} };
-    tokio::time::timeout(std::time::Duration::from_secs(10), refused).await.unwrap();
+    tokio::time::timeout(TIMEOUT, refused).await.unwrap();
 }
 
 #[tokio::test]

@@ -1,7 +1,8 @@
 //! HTTP/2 over a socket, with a standard client and with handwritten bytes.
 
-use crate::support::{Server, put_request, range_request, start, start_with};
+use crate::support::{Server, patient_connections, put_request, range_request, start, start_with};
 use bytes::Bytes;
+use driftless_harness::{TIMEOUT, with_stretched_times_async};
 use driftless_server::grpc::{self, CallMetadata, MESSAGE_BYTES_MAX, encode};
 use driftless_server::service::Call;
 use driftless_server::{Backend, ConnectionLimits, Limits, Status, pb};
@@ -16,7 +17,6 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-const TIMEOUT: Duration = Duration::from_secs(10);
 const RANGE: &str = "/etcdserverpb.KV/Range";
 const PUT: &str = "/etcdserverpb.KV/Put";
 /// Number of puts that ended without an answer.
@@ -194,7 +194,7 @@ async fn http_pages_and_grpc_calls_share_a_connection() {
 
 #[tokio::test]
 async fn the_metrics_port_serves_no_calls() {
-    let limits = ConnectionLimits { operator_only: true, ..ConnectionLimits::default() };
+    let limits = ConnectionLimits { operator_only: true, ..patient_connections() };
     let server = start_with(Limits::default(), limits).await;
     let error = server.kv().range(range_request("k", "")).await.unwrap_err();
     assert!(error.message().contains("405"), "{error:?}");
@@ -474,7 +474,7 @@ async fn calls_that_are_cancelled_during_a_stall_have_no_effect_and_keep_the_con
     stream.write_all(&input).await.unwrap();
     loop {
         let mut head = [0; 9];
-        timeout(6 * TIMEOUT, stream.read_exact(&mut head)).await.unwrap().unwrap();
+        timeout(TIMEOUT, stream.read_exact(&mut head)).await.unwrap().unwrap();
         let [0, high, low, kind, _, id @ ..] = head else { panic!("{head:?}") };
         assert_ne!(kind, 7, "GOAWAY");
         if u32::from_be_bytes(id) == 1 + 2 * CANCELLED {
@@ -506,50 +506,54 @@ async fn until_closed(stream: &mut TcpStream) -> Vec<u8> {
     received
 }
 
-#[tokio::test]
-async fn unfinished_requests_time_out() {
-    let limits =
-        ConnectionLimits { first_word: Duration::from_millis(100), ..ConnectionLimits::default() };
-    let server = start_with(Limits::default(), limits).await;
-    let header_block = [PREFACE_AND_SETTINGS, b"\0\0\x01\x01\0\0\0\0\x01\x83"].concat();
-    for begun in [b"", &b"PR"[..], b"PRI * HT", &PREFACE_AND_SETTINGS[..30], &header_block] {
-        let mut stream = TcpStream::connect(server.address).await.unwrap();
-        stream.write_all(begun).await.unwrap();
-        until_closed(&mut stream).await;
-    }
-    // A client without unfinished requests may be idle.
-    let client = connect(&server, 1 << 20, 1 << 20).await;
-    tokio::time::sleep(Duration::from_millis(300)).await;
-    let range = encode(&range_request("k", ""));
-    assert_eq!(call(&client, RANGE, range, 100).await.unwrap().1, "0");
+#[test]
+fn unfinished_requests_time_out() {
+    with_stretched_times_async(async |stretch| {
+        let limits = ConnectionLimits {
+            first_word: Duration::from_millis(100) * stretch,
+            ..patient_connections()
+        };
+        let server = start_with(Limits::default(), limits).await;
+        let header_block = [PREFACE_AND_SETTINGS, b"\0\0\x01\x01\0\0\0\0\x01\x83"].concat();
+        for begun in [b"", &b"PR"[..], b"PRI * HT", &PREFACE_AND_SETTINGS[..30], &header_block] {
+            let mut stream = TcpStream::connect(server.address).await.unwrap();
+            stream.write_all(begun).await.unwrap();
+            until_closed(&mut stream).await;
+        }
+        // A client without unfinished requests may be idle.
+        let client = connect(&server, 1 << 20, 1 << 20).await;
+        tokio::time::sleep(Duration::from_millis(300) * stretch).await;
+        let range = encode(&range_request("k", ""));
+        assert_eq!(call(&client, RANGE, range, 100).await.unwrap().1, "0");
+    });
 }
 
-#[tokio::test]
-async fn a_client_that_does_not_answer_pings_is_disconnected() {
-    let limits = ConnectionLimits {
-        ping_interval: Duration::from_millis(50),
-        ping_timeout: Duration::from_millis(200),
-        ..ConnectionLimits::default()
-    };
-    let server = start_with(Limits::default(), limits).await;
-    let mut stream = TcpStream::connect(server.address).await.unwrap();
-    stream.write_all(PREFACE_AND_SETTINGS).await.unwrap();
-    let received = until_closed(&mut stream).await;
-    let ping = b"\0\0\x08\x06\0\0\0\0\0alive?\0\0";
-    assert_eq!(received.windows(ping.len()).filter(|found| found == ping).count(), 1);
-    // This client answers pings.
-    let client = connect(&server, 1 << 20, 1 << 20).await;
-    tokio::time::sleep(Duration::from_millis(600)).await;
-    let range = encode(&range_request("k", ""));
-    assert_eq!(call(&client, RANGE, range, 100).await.unwrap().1, "0");
+#[test]
+fn a_client_that_does_not_answer_pings_is_disconnected() {
+    with_stretched_times_async(async |stretch| {
+        let limits = ConnectionLimits {
+            ping_interval: Duration::from_millis(50) * stretch,
+            ping_timeout: Duration::from_millis(200) * stretch,
+            ..patient_connections()
+        };
+        let server = start_with(Limits::default(), limits).await;
+        let mut stream = TcpStream::connect(server.address).await.unwrap();
+        stream.write_all(PREFACE_AND_SETTINGS).await.unwrap();
+        let received = until_closed(&mut stream).await;
+        let ping = b"\0\0\x08\x06\0\0\0\0\0alive?\0\0";
+        assert_eq!(received.windows(ping.len()).filter(|found| found == ping).count(), 1);
+        // This client answers pings.
+        let client = connect(&server, 1 << 20, 1 << 20).await;
+        tokio::time::sleep(Duration::from_millis(600) * stretch).await;
+        let range = encode(&range_request("k", ""));
+        assert_eq!(call(&client, RANGE, range, 100).await.unwrap().1, "0");
+    });
 }
 
 #[tokio::test]
 async fn a_client_that_reads_nothing_is_disconnected_and_blocks_no_others() {
-    let limits = ConnectionLimits {
-        write_timeout: Duration::from_millis(200),
-        ..ConnectionLimits::default()
-    };
+    let limits =
+        ConnectionLimits { write_timeout: Duration::from_millis(200), ..patient_connections() };
     let server = start_with(Limits::default(), limits).await;
     for number in 0..8 {
         server.put(&format!("k{number}"), &"x".repeat(1_000_000)).await;
@@ -586,7 +590,7 @@ async fn a_client_that_reads_nothing_is_disconnected_and_blocks_no_others() {
 
 #[tokio::test]
 async fn errors_are_sent_before_the_connection_is_closed() {
-    let server = start().await;
+    let server = start_with(Limits::default(), patient_connections()).await;
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     let ping_on_a_stream = b"\0\0\x08\x06\0\0\0\0\x01\0\0\0\0\0\0\0\0";
     stream.write_all(&[PREFACE_AND_SETTINGS, ping_on_a_stream].concat()).await.unwrap();

@@ -93,6 +93,7 @@ impl LocalBackend {
     }
 
     pub fn with_store(store: Store) -> Self {
+        driftless_harness::limit_test_time();
         let reader = store.reader();
         let status = watch::Sender::new(NodeStatus {
             node_id: NodeId(MEMBER),

@@ -3,6 +3,7 @@
 use crate::local_backend::LocalBackend;
 use crate::support::{Server, put_request, start, start_on, start_with};
 use driftless::RequestError;
+use driftless_harness::{TIMEOUT, wait_until, with_stretched_times_async};
 use driftless_kv::{Command, DeleteRangeRequest, PutRequest};
 use driftless_server::pb;
 use driftless_server::{Backend, ConnectionLimits, Limits};
@@ -33,7 +34,7 @@ fn start_waiter(server: &Server, lease: i64) -> Waiter {
 }
 
 async fn result(waiter: Waiter) -> Result<pb::LockResponse, Status> {
-    timeout(Duration::from_secs(20), waiter).await.expect("the call ends").unwrap()
+    timeout(TIMEOUT, waiter).await.expect("the call ends").unwrap()
 }
 
 fn assert_refused(result: Result<pb::LockResponse, Status>, code: Code, message: &str) {
@@ -45,7 +46,7 @@ fn assert_refused(result: Result<pb::LockResponse, Status>, code: Code, message:
 async fn a_lock_is_passed_on_in_the_order_of_the_calls() {
     let server = start().await;
     for lease in [7, 8, 0xff] {
-        server.grant(lease, 60).await;
+        server.grant(lease, 600).await;
     }
     let first = lock(&server, 7).await;
     assert_eq!((&first.key[..], first.fencing_token), (&b"l/7"[..], 2));
@@ -67,7 +68,7 @@ async fn a_lock_is_passed_on_in_the_order_of_the_calls() {
 #[tokio::test]
 async fn the_holder_gets_its_lock_again() {
     let server = start().await;
-    server.grant(7, 60).await;
+    server.grant(7, 600).await;
     let first = lock(&server, 7).await;
     let again = lock(&server, 7).await;
     assert_eq!((again.key, again.fencing_token), (first.key, first.fencing_token));
@@ -96,16 +97,18 @@ async fn an_unknown_lease_is_refused_as_in_etcd() {
     );
 }
 
-#[tokio::test]
-async fn the_lock_of_an_expired_lease_goes_to_the_next_client() {
-    let election_timeout = Duration::from_millis(100);
-    let limits = Limits { election_timeout, ..Limits::default() };
-    let server = start_on(LocalBackend::new(), limits, ConnectionLimits::default()).await;
-    server.grant(2, 600).await;
-    server.grant(1, 2).await;
-    lock(&server, 1).await;
-    assert_eq!(result(start_waiter(&server, 2)).await.unwrap().key, "l/2");
-    assert_eq!(server.keys("l/").await, ["l/2"]);
+#[test]
+fn the_lock_of_an_expired_lease_goes_to_the_next_client() {
+    with_stretched_times_async(async |stretch| {
+        let election_timeout = Duration::from_millis(100);
+        let limits = Limits { election_timeout, ..Limits::default() };
+        let server = start_on(LocalBackend::new(), limits, ConnectionLimits::default()).await;
+        server.grant(2, 600).await;
+        server.grant(1, 1 + i64::from(stretch)).await;
+        lock(&server, 1).await;
+        assert_eq!(result(start_waiter(&server, 2)).await.unwrap().key, "l/2");
+        assert_eq!(server.keys("l/").await, ["l/2"]);
+    });
 }
 
 #[tokio::test]
@@ -131,8 +134,8 @@ async fn a_waiting_client_whose_lease_ends_is_refused_while_the_lock_is_held() {
 #[tokio::test]
 async fn a_key_without_the_lease_does_not_get_the_lock() {
     let server = start().await;
-    server.grant(7, 60).await;
-    server.grant(8, 60).await;
+    server.grant(7, 600).await;
+    server.grant(8, 600).await;
     lock(&server, 7).await;
     let waiter = start_waiter(&server, 8);
     server.keys_become("l/", &["l/7", "l/8"]).await;
@@ -145,8 +148,8 @@ async fn a_key_without_the_lease_does_not_get_the_lock() {
 #[tokio::test]
 async fn a_key_that_was_created_again_has_another_place() {
     let server = start().await;
-    server.grant(7, 60).await;
-    server.grant(8, 60).await;
+    server.grant(7, 600).await;
+    server.grant(8, 600).await;
     lock(&server, 7).await;
     let waiter = start_waiter(&server, 8);
     server.keys_become("l/", &["l/7", "l/8"]).await;
@@ -162,7 +165,7 @@ async fn a_key_that_was_created_again_has_another_place() {
 async fn a_client_that_disconnects_or_runs_out_of_time_leaves_no_key() {
     let server = start().await;
     for lease in 7..=9 {
-        server.grant(lease, 60).await;
+        server.grant(lease, 600).await;
     }
     lock(&server, 7).await;
     let disconnected = start_waiter(&server, 8);
@@ -177,19 +180,20 @@ async fn a_client_that_disconnects_or_runs_out_of_time_leaves_no_key() {
 }
 
 /// The key is written after the client has given up.
-#[tokio::test]
-async fn a_client_that_runs_out_of_time_at_once_leaves_no_key() {
-    let server = start().await;
-    server.grant(7, 60).await;
-    server.backend.set_quorum_time(Duration::from_millis(300));
-    let mut request = Request::new(lock_request(7));
-    request.set_timeout(Duration::from_millis(100));
-    server.locks().lock(request).await.unwrap_err();
-    server.backend.set_quorum_time(Duration::ZERO);
-    while server.backend.reader().revision() < 2 {
-        sleep(Duration::from_millis(5)).await;
-    }
-    server.keys_become("l/", &[]).await;
+#[test]
+fn a_client_that_runs_out_of_time_at_once_leaves_no_key() {
+    with_stretched_times_async(async |stretch| {
+        let server = start().await;
+        server.grant(7, 600).await;
+        server.backend.set_quorum_time(Duration::from_millis(300) * stretch);
+        let mut request = Request::new(lock_request(7));
+        request.set_timeout(Duration::from_millis(100) * stretch);
+        server.locks().lock(request).await.unwrap_err();
+        assert!(server.backend.most_waiting() > 0, "the call has ended before its proposal");
+        server.backend.set_quorum_time(Duration::ZERO);
+        wait_until("the key is written", || server.backend.reader().revision() >= 2).await;
+        server.keys_become("l/", &[]).await;
+    });
 }
 
 /// A client whose call was interrupted calls again. The end of the first call must not delete the key that
@@ -198,7 +202,7 @@ async fn a_client_that_runs_out_of_time_at_once_leaves_no_key() {
 async fn a_repeated_call_keeps_its_place() {
     let server = start().await;
     for lease in 7..=9 {
-        server.grant(lease, 60).await;
+        server.grant(lease, 600).await;
     }
     lock(&server, 7).await;
     let interrupted = start_waiter(&server, 8);
@@ -219,7 +223,7 @@ async fn a_repeated_call_keeps_its_place() {
     let is_canceled = async || (server.metric(canceled) == "1").then_some(());
     driftless_harness::eventually_async("the server ends the first call", is_canceled).await;
     // A deletion would be proposed before this command.
-    server.grant(10, 60).await;
+    server.grant(10, 600).await;
     unlock(&server, "l/7").await;
     assert_eq!(result(repeated).await.unwrap().fencing_token, 3);
     assert!(!later.is_finished());
@@ -229,8 +233,8 @@ async fn a_repeated_call_keeps_its_place() {
 #[tokio::test]
 async fn clients_with_locks_of_their_own_share_the_queue() {
     let server = start().await;
-    server.grant(7, 60).await;
-    server.grant(8, 60).await;
+    server.grant(7, 600).await;
+    server.grant(8, 600).await;
     let put = pb::PutRequest { lease: 7, ..put_request("l/7", "") };
     server.kv().put(put).await.unwrap();
     let waiter = start_waiter(&server, 8);
@@ -278,8 +282,8 @@ async fn passing_a_lock_on_wakes_one_of_a_thousand_clients() {
 #[tokio::test]
 async fn waiting_survives_a_change_of_leader() {
     let server = start().await;
-    server.grant(7, 60).await;
-    server.grant(8, 60).await;
+    server.grant(7, 600).await;
+    server.grant(8, 600).await;
     lock(&server, 7).await;
     let waiter = start_waiter(&server, 8);
     server.keys_become("l/", &["l/7", "l/8"]).await;
@@ -295,8 +299,8 @@ async fn waiting_survives_a_change_of_leader() {
 #[tokio::test]
 async fn a_stopping_server_ends_waiting_calls() {
     let server = start_with(Limits::default(), ConnectionLimits::default()).await;
-    server.grant(7, 60).await;
-    server.grant(8, 60).await;
+    server.grant(7, 600).await;
+    server.grant(8, 600).await;
     lock(&server, 7).await;
     let waiter = start_waiter(&server, 8);
     server.keys_become("l/", &["l/7", "l/8"]).await;
@@ -308,7 +312,7 @@ async fn a_stopping_server_ends_waiting_calls() {
 #[tokio::test]
 async fn an_abandoned_call_that_joins_late_leaves_the_key_of_its_retry() {
     let server = start().await;
-    server.grant(7, 60).await;
+    server.grant(7, 600).await;
     server.backend.set_quorum_time(Duration::from_millis(1500));
     let abandoned = start_waiter(&server, 7);
     let is_proposed = async || (server.backend.most_waiting() == 1).then_some(());
@@ -323,6 +327,6 @@ async fn an_abandoned_call_that_joins_late_leaves_the_key_of_its_retry() {
     let has_joined = async || (key().await.version == 2).then_some(());
     driftless_harness::eventually_async("the late join is applied", has_joined).await;
     // A deletion would be proposed before this command.
-    server.grant(10, 60).await;
+    server.grant(10, 600).await;
     key().await;
 }

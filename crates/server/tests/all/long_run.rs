@@ -4,7 +4,7 @@
 //! chunks.
 
 use driftless::{Builder, Handle, LogOptions, NodeId, NodeOptions, RequestError, Running};
-use driftless_harness::reserve_port;
+use driftless_harness::{TIMEOUT, reserve_port};
 use driftless_kv::{Command, CompactionRequest, PutRequest, Store};
 use std::path::Path;
 use std::time::Duration;
@@ -41,6 +41,7 @@ struct Cluster {
 
 impl Cluster {
     fn new() -> Self {
+        driftless_harness::limit_test_time();
         let addresses = (0..3).map(|_| format!("127.0.0.1:{}", reserve_port())).collect();
         Self { root: tempfile::tempdir().unwrap(), addresses }
     }
@@ -83,7 +84,7 @@ fn bytes_under(directory: &Path) -> u64 {
 }
 
 fn deadline() -> Instant {
-    Instant::now() + Duration::from_secs(30)
+    Instant::now() + TIMEOUT
 }
 
 fn put(number: u64) -> Command {

@@ -1,9 +1,10 @@
 //! Clients send more requests than the budget has, while no write is committed. Each test fails without one rule.
 
-use crate::budget::{MIB, used_bytes, wait_until};
+use crate::budget::{MIB, used_bytes};
 use crate::http2::{call, connect};
 use crate::support::{Server, put_request, range_request, start_with};
 use bytes::Bytes;
+use driftless_harness::wait_until;
 use driftless_server::grpc::encode;
 use driftless_server::{ConnectionLimits, Limits, pb};
 use h2::Reason;

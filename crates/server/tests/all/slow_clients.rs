@@ -9,7 +9,7 @@
 //! | any reset, and a closed connection | the same client behind a proxy that reports it as `CANCEL` |
 //! | "no leader", and the refusals of learners and witnesses | our client |
 
-use crate::budget::{MIB, fill, open, read, used_bytes, wait_until};
+use crate::budget::{MIB, fill, open, read, used_bytes};
 use crate::gateway::post;
 use crate::http2::{call, connect};
 use crate::support::{
@@ -20,6 +20,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use driftless::RequestError;
+use driftless_harness::{wait_until, with_stretched_times_async};
 use driftless_kv::{Command, PutRequest};
 use driftless_server::grpc::{CallMetadata, Method, encode};
 use driftless_server::pb::request_op::Request::{RequestPut, RequestRange};
@@ -290,30 +291,35 @@ async fn an_unread_response_outlasts_the_write_timeout_of_its_connection() {
     assert!(read(&mut response, usize::MAX).await.unwrap() > 10_000);
 }
 
-#[tokio::test]
-async fn a_change_that_may_have_been_made_gets_no_status_that_clients_repeat() {
-    let server = start().await;
-    let metadata = CallMetadata { timeout: Some(Duration::from_millis(200)), ..Default::default() };
-    let status = async |method, message: Vec<u8>| {
-        let call = Call::new(&metadata, server.services.limits());
-        server.services.unary(method, message.into(), call, None).await.unwrap_err()
-    };
-    // The node says this also if it has forwarded the new address.
-    server.backend.refuse_next_change(RequestError::NoLeader);
-    let update = pb::MemberUpdateRequest { id: MEMBER, peer_urls: vec!["http://a:1".into()] };
-    assert_eq!(status(Method::MemberUpdate, update.encode_to_vec()).await, Status::TIMED_OUT);
+#[test]
+fn a_change_that_may_have_been_made_gets_no_status_that_clients_repeat() {
+    with_stretched_times_async(async |stretch| {
+        let server = start().await;
+        let metadata = CallMetadata {
+            timeout: Some(Duration::from_millis(200) * stretch),
+            ..Default::default()
+        };
+        let status = async |method, message: Vec<u8>| {
+            let call = Call::new(&metadata, server.services.limits());
+            server.services.unary(method, message.into(), call, None).await.unwrap_err()
+        };
+        // The node says this also if it has forwarded the new address.
+        server.backend.refuse_next_change(RequestError::NoLeader);
+        let update = pb::MemberUpdateRequest { id: MEMBER, peer_urls: vec!["http://a:1".into()] };
+        assert_eq!(status(Method::MemberUpdate, update.encode_to_vec()).await, Status::TIMED_OUT);
 
-    server.backend.set_quorum_time(Duration::from_secs(60));
-    let delete = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
-    for (method, message) in [
-        (Method::Put, put_request("k", "").encode_to_vec()),
-        (Method::Put, put_request("k", &"v".repeat(100_000)).encode_to_vec()),
-        (Method::DeleteRange, delete.encode_to_vec()),
-        (Method::Txn, txn([RequestPut(put_request("k", ""))])[5..].to_vec()),
-        (Method::LeaseRevoke, pb::LeaseRevokeRequest { id: 1 }.encode_to_vec()),
-    ] {
-        assert_eq!(status(method, message).await, Status::TIMED_OUT, "{method:?}");
-    }
+        server.backend.set_quorum_time(Duration::from_secs(3600));
+        let delete = pb::DeleteRangeRequest { key: "k".into(), ..Default::default() };
+        for (method, message) in [
+            (Method::Put, put_request("k", "").encode_to_vec()),
+            (Method::Put, put_request("k", &"v".repeat(100_000)).encode_to_vec()),
+            (Method::DeleteRange, delete.encode_to_vec()),
+            (Method::Txn, txn([RequestPut(put_request("k", ""))])[5..].to_vec()),
+            (Method::LeaseRevoke, pb::LeaseRevokeRequest { id: 1 }.encode_to_vec()),
+        ] {
+            assert_eq!(status(method, message).await, Status::TIMED_OUT, "{method:?}");
+        }
+    });
 }
 
 /// `checks/interop/go` compares the latency of such writes with etcd's.

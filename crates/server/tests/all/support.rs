@@ -2,7 +2,9 @@
 
 use crate::local_backend::LocalBackend;
 use bytes::Bytes;
+use driftless_harness::TIMEOUT;
 use driftless_kv::{Command, PutRequest};
+use driftless_server::config::CommandLine;
 use driftless_server::pb::{self, client};
 use driftless_server::{
     Backend, ConnectionLimits, Identity, Limits, Metrics, Services, render_metrics,
@@ -10,9 +12,10 @@ use driftless_server::{
 };
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::net::TcpListener;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 
@@ -28,6 +31,40 @@ pub struct Server {
     pub stop: watch::Sender<bool>,
     connections_max: usize,
     slots: Arc<Semaphore>,
+}
+
+/// Limits that close no connection within a test. A test shortens the limit that it checks.
+pub fn patient_connections() -> ConnectionLimits {
+    let hour = Duration::from_secs(3600);
+    ConnectionLimits {
+        first_word: hour,
+        write_timeout: hour,
+        ping_timeout: hour,
+        ..ConnectionLimits::default()
+    }
+}
+
+/// A complete member in a thread of this process.
+pub struct RunningMember {
+    stop: oneshot::Sender<()>,
+    thread: JoinHandle<()>,
+}
+
+impl RunningMember {
+    pub fn start(arguments: Vec<String>) -> Self {
+        driftless_harness::limit_test_time();
+        let CommandLine::Serve(config) = CommandLine::read(arguments, []).unwrap() else {
+            panic!("the options start a member");
+        };
+        let (stop, stopped) = oneshot::channel();
+        let member = move || driftless_server::run(*config, async { drop(stopped.await) }).unwrap();
+        Self { stop, thread: std::thread::spawn(member) }
+    }
+
+    pub fn stop(self) {
+        drop(self.stop);
+        self.thread.join().unwrap();
+    }
 }
 
 pub async fn start() -> Server {
@@ -142,7 +179,7 @@ impl Server {
             if keys == expected {
                 return;
             }
-            assert!(began.elapsed() < Duration::from_secs(20), "{keys:?}, not {expected:?}");
+            assert!(began.elapsed() < TIMEOUT, "{keys:?}, not {expected:?}");
             sleep(Duration::from_millis(5)).await;
         }
     }
@@ -214,9 +251,8 @@ impl WatchStream {
     }
 
     pub async fn next(&mut self) -> pb::WatchResponse {
-        let next =
-            tokio::time::timeout(std::time::Duration::from_secs(10), self.responses.message());
-        next.await.expect("a response within 10 s").unwrap().expect("the stream is still open")
+        let next = tokio::time::timeout(TIMEOUT, self.responses.message());
+        next.await.expect("a response").unwrap().expect("the stream is still open")
     }
 
     /// The next response, which must hold events: (type, key, value, mod revision).

@@ -1,17 +1,15 @@
 //! Work moves between the threads of a member, and values between its memory and its disk. Clients do
 //! not notice.
 
-use driftless_harness::reserve_port;
-use driftless_server::config::CommandLine;
+use crate::support::RunningMember;
+use driftless_harness::{ServerMember, eventually_async, initial_cluster};
 use driftless_server::pb::{self, client};
-use driftless_server::run;
 use std::path::Path;
-use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::sync::mpsc;
+use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 
@@ -27,46 +25,24 @@ async fn put(channel: &Channel, key: Vec<u8>, value: Vec<u8>) {
 struct Member {
     url: String,
     channel: Channel,
-    stop: oneshot::Sender<()>,
-    thread: JoinHandle<()>,
+    running: RunningMember,
 }
 
 impl Member {
     async fn start(home: &Path, client_threads: usize) -> Self {
-        let [clients, peers] = [(); 2].map(|()| format!("http://127.0.0.1:{}", reserve_port()));
-        let arguments = [
-            format!("--client-threads={client_threads}"),
-            "--value-cache-bytes=0".to_owned(),
-            "--snapshot-count=5".to_owned(),
-            format!("--data-dir={}", home.join("data").display()),
-            format!("--listen-client-urls={clients}"),
-            format!("--advertise-client-urls={clients}"),
-            format!("--listen-peer-urls={peers}"),
-            format!("--initial-advertise-peer-urls={peers}"),
-            format!("--initial-cluster=default={peers}"),
-        ];
-        let CommandLine::Serve(config) = CommandLine::read(arguments, []).unwrap() else {
-            panic!("the options start a member");
-        };
-        let (stop, stopped) = oneshot::channel::<()>();
-        let member =
-            std::thread::spawn(move || run(*config, async { drop(stopped.await) }).unwrap());
-
-        let endpoint = Channel::from_shared(clients.clone()).unwrap();
-        let connected = timeout(Duration::from_secs(60), async {
-            loop {
-                match endpoint.connect().await {
-                    Ok(channel) => return channel,
-                    Err(_) => sleep(Duration::from_millis(20)).await,
-                }
-            }
-        });
-        Self { url: clients, channel: connected.await.unwrap(), stop, thread: member }
+        let member = ServerMember::on_loopback("default");
+        let mut arguments = member.options(&home.join("data"), &initial_cluster([&member]));
+        arguments.push(format!("--client-threads={client_threads}"));
+        arguments.extend(["--value-cache-bytes=0", "--snapshot-count=5"].map(str::to_owned));
+        let running = RunningMember::start(arguments);
+        let endpoint = Channel::from_shared(member.client_url()).unwrap();
+        let channel = eventually_async("it listens", async || endpoint.connect().await.ok()).await;
+        Self { url: member.client_url(), channel, running }
     }
 
     fn stop(self) {
-        drop((self.stop, self.channel));
-        self.thread.join().unwrap();
+        drop(self.channel);
+        self.running.stop();
     }
 
     async fn metric(&self, name: &str) -> usize {

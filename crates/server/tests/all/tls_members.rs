@@ -1,17 +1,14 @@
 //! Three members with etcd's TLS options, and a real `etcdctl` if one is installed.
 
+use crate::support::RunningMember;
 use driftless_harness::reserve_port;
-use driftless_server::config::CommandLine;
-use driftless_server::run;
 use driftless_server::tls::testing::{Authority, Issued};
 use driftless_server::tls::{Tls, TlsOptions};
 use std::path::Path;
 use std::process::Command;
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::oneshot;
 
 struct Member {
     client: u16,
@@ -19,16 +16,13 @@ struct Member {
     metrics: u16,
 }
 
-/// A running member. It stops when the sender is dropped.
-type Running = (oneshot::Sender<()>, JoinHandle<()>);
-
 fn free_ports() -> Vec<Member> {
     (0..3)
         .map(|_| Member { client: reserve_port(), peer: reserve_port(), metrics: reserve_port() })
         .collect()
 }
 
-fn start(at: usize, members: &[Member], home: &Path, tls: &[String]) -> Running {
+fn start(at: usize, members: &[Member], home: &Path, tls: &[String]) -> RunningMember {
     let Member { client, peer, metrics } = members[at];
     let initial: Vec<String> =
         (0..).zip(members).map(|(n, m)| format!("m{n}=https://127.0.0.1:{}", m.peer)).collect();
@@ -43,15 +37,7 @@ fn start(at: usize, members: &[Member], home: &Path, tls: &[String]) -> Running 
         format!("--initial-cluster={}", initial.join(",")),
     ];
     arguments.extend_from_slice(tls);
-    let CommandLine::Serve(config) = CommandLine::read(arguments, []).unwrap() else {
-        panic!("the options start a member");
-    };
-    let (stop, stopped) = oneshot::channel();
-    let member = std::thread::spawn(move || {
-        let stopped = async { drop(stopped.await) };
-        run(*config, stopped).unwrap();
-    });
-    (stop, member)
+    RunningMember::start(arguments)
 }
 
 async fn get(
@@ -110,7 +96,7 @@ async fn members_and_clients_are_authenticated() {
     let peers = Authority::new(&home.path().join("peers"));
     let option = |name, path: &Path| format!("--{name}={}", path.display());
     let members = free_ports();
-    let running: Vec<Running> = (0..3)
+    let running: Vec<RunningMember> = (0..3)
         .map(|at| {
             let name = format!("m{at}");
             let (server, peer) =
@@ -145,9 +131,8 @@ async fn members_and_clients_are_authenticated() {
         let (is_accepted, text) = etcdctl(port, &files[..1], &["get", "greeting"]).unwrap();
         assert!(!is_accepted, "a client without a certificate is accepted: {text}");
     }
-    for (stop, member) in running {
-        drop(stop);
-        member.join().unwrap();
+    for member in running {
+        member.stop();
     }
 }
 
@@ -159,7 +144,7 @@ async fn self_signed_certificates_are_created_once() {
     let mut created = None;
     for _ in 0..2 {
         let options = ["--auto-tls".to_owned(), "--peer-auto-tls".to_owned()];
-        let (stop, member) = start(0, members, home.path(), &options);
+        let member = start(0, members, home.path(), &options);
         is_healthy(members[0].metrics, None).await;
         let mut options = TlsOptions::default();
         options.trusted_ca_file = Some(certificate.clone());
@@ -171,8 +156,7 @@ async fn self_signed_certificates_are_created_once() {
         {
             assert_eq!(put, (true, "OK\n".to_owned()));
         }
-        drop(stop);
-        member.join().unwrap();
+        member.stop();
     }
 }
 
@@ -198,7 +182,7 @@ async fn the_peer_port_has_the_pages_of_etcd() {
     let peer = members[0].peer;
     let listen = format!("--listen-peer-urls=https://127.0.0.1:{peer},http://127.0.0.1:{plain}");
     let options = ["--auto-tls".to_owned(), "--peer-auto-tls".to_owned(), listen];
-    let (stop, member) = start(0, &members[..1], home.path(), &options);
+    let member = start(0, &members[..1], home.path(), &options);
     is_healthy(members[0].metrics, None).await;
     let mut options = TlsOptions::default();
     options.accept_any_server = true;
@@ -218,8 +202,7 @@ async fn the_peer_port_has_the_pages_of_etcd() {
             assert!(response.contains(text), "{response}");
         }
     }
-    drop(stop);
-    member.join().unwrap();
+    member.stop();
 }
 
 #[tokio::test]
@@ -227,7 +210,7 @@ async fn slow_applies_are_counted_and_ports_can_be_shared() {
     let (home, members) = (tempfile::tempdir().unwrap(), free_ports());
     let options =
         ["--auto-tls", "--peer-auto-tls", "--warning-apply-duration=1ns", "--socket-reuse-port"];
-    let (stop, member) = start(0, &members[..1], home.path(), &options.map(str::to_owned));
+    let member = start(0, &members[..1], home.path(), &options.map(str::to_owned));
     let Member { client, peer, metrics } = members[0];
     is_healthy(metrics, None).await;
     // The member publishes its name with a command.
@@ -247,8 +230,7 @@ async fn slow_applies_are_counted_and_ports_can_be_shared() {
         let mut binder = driftless::Binder::default().reuse_port(true);
         binder.bind(&format!("127.0.0.1:{port}")).unwrap();
     }
-    drop(stop);
-    member.join().unwrap();
+    member.stop();
 }
 
 /// Only `MemberAdd` checks the permission to add a member.
@@ -274,8 +256,7 @@ async fn a_node_cannot_add_itself_through_the_peer_port() {
     driftless_harness::eventually_async("the node has asked several times", has_asked).await;
     assert_eq!(lookup().await.members.members.len(), 3);
     node.stop().await;
-    for (stop, member) in running {
-        drop(stop);
-        member.join().unwrap();
+    for member in running {
+        member.stop();
     }
 }

@@ -3,6 +3,7 @@
 use crate::support::{
     MEMBER, Server, WatchStream, put_command, put_request, start, start_with, watch_request,
 };
+use driftless_harness::with_stretched_times_async;
 use driftless_kv::{Command, CompactionRequest};
 use driftless_server::pb::{self, FilterType, WatchCreateRequest, request_op::Request as Op};
 use driftless_server::{ConnectionLimits, Limits};
@@ -283,20 +284,23 @@ async fn a_progress_request_is_answered_once_all_watchers_are_up_to_date() {
     assert_eq!(next.events[0].kv.as_ref().unwrap().mod_revision, 201);
 }
 
-#[tokio::test]
-async fn idle_watchers_get_periodic_progress_if_requested() {
-    let limits = Limits { progress_interval: Duration::from_millis(300), ..Limits::default() };
-    let server = start_with(limits, ConnectionLimits::default()).await;
-    server.put("other", "1").await;
-    let mut stream = server.watch().await;
-    create(&mut stream, watch_request("k", "")).await;
-    let notify = WatchCreateRequest { progress_notify: true, ..watch_request("k", "") };
-    create(&mut stream, notify).await;
-    let progress = stream.next().await;
-    assert_eq!((progress.watch_id, progress.events.len()), (1, 0));
-    assert_eq!(progress.header.unwrap().revision, 2);
-    server.put("other", "2").await;
-    assert_eq!(stream.next().await.header.unwrap().revision, 3);
+#[test]
+fn idle_watchers_get_periodic_progress_if_requested() {
+    with_stretched_times_async(async |stretch| {
+        let limits =
+            Limits { progress_interval: Duration::from_millis(300) * stretch, ..Limits::default() };
+        let server = start_with(limits, ConnectionLimits::default()).await;
+        server.put("other", "1").await;
+        let mut stream = server.watch().await;
+        create(&mut stream, watch_request("k", "")).await;
+        let notify = WatchCreateRequest { progress_notify: true, ..watch_request("k", "") };
+        create(&mut stream, notify).await;
+        let progress = stream.next().await;
+        assert_eq!((progress.watch_id, progress.events.len()), (1, 0));
+        assert_eq!(progress.header.unwrap().revision, 2);
+        server.put("other", "2").await;
+        assert_eq!(stream.next().await.header.unwrap().revision, 3);
+    });
 }
 
 /// Kubernetes considers everything up to the revision of a progress notification as received.

@@ -1,5 +1,6 @@
 //! Connections between two sides with different certificates and requirements.
 
+use driftless_harness::TIMEOUT;
 use driftless_tls::testing::{Authority, Issued};
 use driftless_tls::{
     AllowedNames, CipherSuite, IdentityFiles, Tls, TlsFailure, TlsOptions, Versions, common_name,
@@ -93,7 +94,7 @@ pub(crate) async fn exchange(
         Ok::<_, TlsFailure>(())
     };
     let both = async { tokio::join!(Box::pin(serve), Box::pin(call)) };
-    match timeout(Duration::from_secs(20), both).await.expect("a connection takes less time") {
+    match timeout(TIMEOUT, both).await.expect("a connection takes less time") {
         (Ok(name), Ok(())) => Ok(name),
         // With TLS 1.3, a client learns only later that it was refused.
         (Err(server), Err(client)) => Err(format!("server: {server}; client: {client}")),
@@ -289,7 +290,7 @@ async fn a_session_is_not_resumed_after_its_authority_has_expired() {
     // Each connection resumes the session of the previous one.
     let refusal = loop {
         match exchange(None, &server, &client).await {
-            Ok(_) => assert!(SystemTime::now() < end + Duration::from_secs(20)),
+            Ok(_) => assert!(SystemTime::now() < end + TIMEOUT),
             Err(refusal) => break refusal,
         }
         tokio::time::sleep(Duration::from_millis(100)).await;

@@ -70,6 +70,7 @@ fn under_overload_every_second_job_succeeds() {
 
 #[tokio::test]
 async fn work_is_dropped_after_its_deadline_or_its_client_and_other_work_waits() {
+    driftless_harness::limit_test_time();
     let (admission, connection) = (Admission::new(1, 1), ConnectionId::unique());
     let (release, released) = mpsc::channel();
     let (report, has_run) = mpsc::channel();
@@ -96,6 +97,7 @@ async fn work_is_dropped_after_its_deadline_or_its_client_and_other_work_waits()
 
 #[tokio::test]
 async fn a_panic_fails_only_its_call() {
+    driftless_harness::limit_test_time();
     let (admission, connection) = (Admission::new(1, 1), ConnectionId::unique());
     let failed: Result<(), _> = admission.run(connection, None, || panic!("on purpose")).await;
     assert_eq!(failed, Err(Status::STOPPED));
@@ -104,6 +106,7 @@ async fn a_panic_fails_only_its_call() {
 
 #[tokio::test]
 async fn work_ends_when_its_client_has_gone() {
+    driftless_harness::limit_test_time();
     let (admission, connection) = (Admission::new(1, 1), ConnectionId::unique());
     let (begin, begun) = oneshot::channel();
     let endless = admission.run_while_wanted(connection, None, |is_wanted| {
