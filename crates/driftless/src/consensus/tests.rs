@@ -238,6 +238,7 @@ struct TestNode {
 }
 
 fn start(client_bytes_max: usize) -> TestNode {
+    driftless_harness::limit_test_time();
     let inbox = Arc::new(Inbox::new(client_bytes_max));
     let counters = Arc::<Counters>::default();
     let clock = Clock::start();

@@ -18,6 +18,7 @@ struct TestNode {
 
 impl TestNode {
     fn new(limits: LinkLimits) -> Self {
+        driftless_harness::limit_test_time();
         let inbox = Arc::new(Inbox::new(1 << 20));
         let context = Arc::new(LinkContext::new(inbox.clone(), Arc::default(), limits, None));
         Self { context, inbox, messages: VecDeque::new() }

@@ -84,7 +84,10 @@ mod tests {
         let mut second = begin(endpoint, |_| panic!("the lookup is already running")).unwrap();
         assert_eq!(resolve("127.0.0.1:7").await.unwrap(), ["127.0.0.1:7".parse().unwrap()]);
         let work = tokio::task::spawn_blocking(|| 5);
-        assert_eq!(tokio::time::timeout(Duration::from_secs(5), work).await.unwrap().unwrap(), 5);
+        assert_eq!(
+            tokio::time::timeout(driftless_harness::TIMEOUT, work).await.unwrap().unwrap(),
+            5
+        );
         assert!(first.borrow().is_none());
         drop(answer);
         for lookup in [&mut first, &mut second] {

@@ -74,6 +74,7 @@ async fn a_snapshot_covers_what_was_applied_and_is_loaded_after_a_restart() {
 
 #[tokio::test]
 async fn commands_pass_a_slow_snapshot_and_its_failure_is_returned() {
+    driftless_harness::limit_test_time();
     let (outcome, outcomes) = mpsc::channel();
     let outcomes = Some(Arc::new(Mutex::new(outcomes)));
     let machine = |_| Scripted { outcomes: outcomes.clone(), ..Scripted::default() };
@@ -143,6 +144,7 @@ async fn a_new_cluster_continues_from_the_export_of_any_member() {
 
 #[tokio::test]
 async fn a_member_that_is_cut_off_exports_nothing() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let leader = cluster.leader().await;
     cluster.isolate(leader.status().node_id);

@@ -6,6 +6,7 @@ use driftless::{
     Builder, Handle, JoinError, LookupError, MemberKind, NodeId, NodeOptions, RequestError, Role,
     Running, StartError,
 };
+use driftless_harness::TIMEOUT;
 use std::time::Duration;
 use tokio::time::timeout_at;
 
@@ -151,7 +152,9 @@ async fn a_join_that_cannot_work_is_refused_before_anything_is_written() {
     assert!(matches!(error, JoinError::Lookup(LookupError::NoAnswer { .. })), "{error}");
     assert!(matches!(refusal(impatient(), ""), JoinError::Lookup(LookupError::NoAddress)));
     let waiting = own(&cluster, 4).join().start().unwrap();
-    assert!(matches!(refusal(impatient(), &cluster.addresses[3]), JoinError::NoMembers));
+    driftless_harness::eventually("the waiting member answers in time", || {
+        matches!(refusal(impatient(), &cluster.addresses[3]), JoinError::NoMembers).then_some(())
+    });
 
     assert!(!cluster.directory_of(2).exists() && !cluster.directory_of(3).exists());
     first.read_barrier(soon()).await.unwrap();
@@ -164,11 +167,11 @@ async fn a_leader_and_a_follower_leave_and_their_ids_are_not_used_again() {
     let (cluster, mut running) = founded(3);
     let leaving = running.remove(leader(&running).await);
     leaving.handle().propose("one".into(), soon()).await.unwrap();
-    leaving.handle().with_timeout(Duration::from_secs(30)).leave().await.unwrap();
+    leaving.handle().with_timeout(TIMEOUT).leave().await.unwrap();
     assert!(leaving.wait().await.unwrap_err().is_removal());
 
     let follower = running.remove(1 - leader(&running).await);
-    follower.handle().with_timeout(Duration::from_secs(30)).leave().await.unwrap();
+    follower.handle().with_timeout(TIMEOUT).leave().await.unwrap();
     let last = running[0].handle();
     assert_eq!(last.leave().await, Err(RequestError::Change(ChangeRefusal::NoVoters)));
     assert_eq!(contents(&last).await, ["one"]);
@@ -195,7 +198,7 @@ async fn a_member_that_the_quorum_needs_does_not_leave() {
     leaving.propose("two".into(), soon()).await.unwrap();
 
     running.push(own(&cluster, 3).start().unwrap());
-    leaving.with_timeout(Duration::from_secs(30)).leave().await.unwrap();
+    leaving.with_timeout(TIMEOUT).leave().await.unwrap();
     assert_eq!(contents(&running[1].handle()).await, ["one", "two"]);
     stop(running).await;
 }

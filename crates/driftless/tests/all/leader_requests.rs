@@ -17,6 +17,7 @@ fn echo(id: NodeId) -> RequestHandler {
 }
 
 fn local_cluster() -> LocalCluster<Recorder> {
+    driftless_harness::limit_test_time();
     LocalCluster::start(3, |_| Recorder::default()).unwrap()
 }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 #[tokio::test]
 async fn commands_of_every_member_are_applied_by_all() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let leader = cluster.leader().await.status().node_id;
     for id in (1..=3).map(NodeId) {
@@ -26,6 +27,7 @@ async fn commands_of_every_member_are_applied_by_all() {
 
 #[tokio::test]
 async fn a_restarted_member_has_its_state() {
+    driftless_harness::limit_test_time();
     let mut cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let first = cluster.leader().await;
     first.propose("one".into(), soon()).await.unwrap();
@@ -55,6 +57,7 @@ fn frequent_snapshots(id: NodeId) -> NodeOptions {
 
 #[tokio::test]
 async fn a_member_that_was_down_receives_a_snapshot() {
+    driftless_harness::limit_test_time();
     let mut cluster =
         LocalCluster::start_on_current(3, frequent_snapshots, |_| Recorder::default()).unwrap();
     let away = cluster.leader().await.status().node_id;
@@ -77,6 +80,7 @@ async fn a_member_that_was_down_receives_a_snapshot() {
 /// restart.
 #[tokio::test]
 async fn members_are_added_and_removed() {
+    driftless_harness::limit_test_time();
     let mut cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let new = NodeId(4);
     let leader = cluster.leader().await;
@@ -105,6 +109,7 @@ async fn members_are_added_and_removed() {
 
 #[tokio::test]
 async fn a_removed_member_stops() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let leader = cluster.leader().await;
     let id = NodeId(leader.status().node_id.0 % 3 + 1);
@@ -121,6 +126,7 @@ async fn a_removed_member_stops() {
 /// More new members than the number of addresses of non-members that the log keeps.
 #[tokio::test]
 async fn many_members_join_in_one_change() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let leader = cluster.leader().await;
     let ids = || (100..180).map(NodeId);
@@ -137,6 +143,7 @@ async fn many_members_join_in_one_change() {
 
 #[tokio::test]
 async fn one_change_may_contain_a_member_twice() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let leader = cluster.leader().await;
     let id = NodeId(7);
@@ -159,6 +166,7 @@ async fn one_change_may_contain_a_member_twice() {
 
 #[tokio::test]
 async fn leadership_is_transferred_right_after_an_election() {
+    driftless_harness::limit_test_time();
     for _ in 0..10 {
         let cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
         let leader = cluster.leader().await;

@@ -48,6 +48,7 @@ impl StateMachine for Gated {
 #[tokio::test]
 #[expect(clippy::await_holding_lock, reason = "only other threads wait for the gate")]
 async fn heartbeats_continue_during_a_long_batch() {
+    driftless_harness::limit_test_time();
     let gate = Arc::new(RwLock::new(()));
     let closed = gate.write();
     let cluster =

@@ -1,6 +1,6 @@
 //! Membership changes while the cluster works, with real sockets, threads and disks.
 
-use crate::support::{Recorder, contents, reserve_port, soon};
+use crate::support::{Recorder, contents, fast_elections, reserve_port, soon};
 use driftless::raft::{Change, ChangeRefusal};
 use driftless::{
     Builder, Handle, LookupError, MemberChange, MemberKind, NodeFailure, NodeId, NodeOptions,
@@ -17,20 +17,17 @@ struct Group {
     running: BTreeMap<u64, Running<Recorder>>,
 }
 
+/// The election timeout of [`fast_elections`].
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(200);
 
 fn options(id: NodeId) -> NodeOptions {
-    let election_timeout_us = ELECTION_TIMEOUT.as_micros() as u64;
-    let mut options = NodeOptions { readmit_lost_disks: true, ..NodeOptions::new(id) };
-    options.raft.election_timeout_us = election_timeout_us;
-    options.raft.election_jitter_us = election_timeout_us;
-    options.raft.heartbeat_interval_us = 30_000;
-    options
+    NodeOptions { readmit_lost_disks: true, ..fast_elections(id) }
 }
 
 impl Group {
     /// A group of the members 1 to `founders`.
     fn new(founders: u64) -> Self {
+        driftless_harness::limit_test_time();
         let mut group = Self {
             directory: driftless_harness::directory_for_members(),
             addresses: BTreeMap::new(),

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// Three members. On a slow machine, only a long timeout keeps the leader.
 fn steady() -> LocalCluster<Recorder> {
+    driftless_harness::limit_test_time();
     let options = |id: NodeId| {
         let mut options = LocalCluster::<Recorder>::options(id);
         options.raft.election_timeout_us = 2_000_000;
@@ -56,6 +57,7 @@ async fn the_leader_shows_the_lag_of_a_follower_that_is_cut_off() {
 
 #[tokio::test]
 async fn a_task_runs_during_each_leadership_and_sees_earlier_commands() {
+    driftless_harness::limit_test_time();
     let mut cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let (started, mut starts) = mpsc::unbounded_channel();
     let register = |id| {
@@ -103,6 +105,7 @@ async fn a_task_runs_during_each_leadership_and_sees_earlier_commands() {
 
 #[tokio::test]
 async fn an_isolated_leader_is_replaced_and_a_killed_member_keeps_its_data() {
+    driftless_harness::limit_test_time();
     let mut cluster = LocalCluster::start(3, |_| Recorder::default()).unwrap();
     let old = cluster.leader().await;
     let id = old.status().node_id;

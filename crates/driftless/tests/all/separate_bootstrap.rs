@@ -2,10 +2,9 @@
 
 use crate::support::{Cluster, Recorder, contents, fast_elections, soon};
 use driftless::{Builder, NodeId};
+use driftless_harness::wait_until;
 use std::fs;
 use std::sync::Mutex;
-use std::time::Duration;
-use tokio::time::sleep;
 
 /// Collects log lines.
 struct Lines(Mutex<Vec<String>>);
@@ -29,9 +28,7 @@ async fn wait_for_refusal(member: u64) {
     let is_refusal = |line: &String| {
         line.starts_with(&format!("member {member}: ")) && line.contains("bootstrapped separately")
     };
-    while !LINES.0.lock().unwrap().iter().any(is_refusal) {
-        sleep(Duration::from_millis(10)).await;
-    }
+    wait_until("the refusal is logged", || LINES.0.lock().unwrap().iter().any(is_refusal)).await;
 }
 
 #[tokio::test]

@@ -1,11 +1,10 @@
 //! A cluster whose members support different versions of the state machine.
 
+use crate::support::soon;
 use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless::{Bytes, Handle, LocalCluster, NodeFailure, NodeId, StopReason};
 use std::io::{Cursor, Read};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
-use tokio::time::Instant;
 
 /// Stores each command with the version in which it was applied.
 #[derive(Default)]
@@ -61,10 +60,6 @@ impl StateMachine for Journal {
     }
 }
 
-fn soon() -> Instant {
-    Instant::now() + Duration::from_secs(30)
-}
-
 async fn agreed(handle: &Handle<Journal>, machine: u32) {
     let mut versions = handle.watch_versions();
     let agreed = versions.wait_for(|versions| versions.agreed.machine == machine);
@@ -73,6 +68,7 @@ async fn agreed(handle: &Handle<Journal>, machine: u32) {
 
 #[tokio::test]
 async fn a_newer_version_is_used_once_all_members_support_it() {
+    driftless_harness::limit_test_time();
     let newest = |id: NodeId| Journal::new(if id.0 == 3 { 1 } else { 2 });
     let mut cluster = LocalCluster::start(3, newest).unwrap();
     let ids = [1, 2, 3].map(NodeId);

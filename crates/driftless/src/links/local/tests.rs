@@ -22,6 +22,7 @@ async fn next_link(inbox: &Inbox) -> (Arc<dyn PeerLink>, Option<NodeId>) {
 
 #[tokio::test]
 async fn a_link_closed_by_either_end_is_redialled() {
+    driftless_harness::limit_test_time();
     let network = LocalNetwork::new();
     let (here, there) = (Arc::new(Inbox::new(1)), Arc::new(Inbox::new(1)));
     let peer = NodeId(2);

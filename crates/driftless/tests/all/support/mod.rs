@@ -17,6 +17,7 @@ pub(crate) struct Cluster {
 
 impl Cluster {
     pub(crate) fn new(members: usize, options: fn(NodeId) -> NodeOptions) -> Self {
+        driftless_harness::limit_test_time();
         Self {
             directory: driftless_harness::directory_for_members(),
             addresses: (0..members).map(|_| format!("127.0.0.1:{}", reserve_port())).collect(),

@@ -2,9 +2,9 @@
 
 use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless::{Bytes, Handle};
+use driftless_harness::TIMEOUT;
 use std::io::{self, Read};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 use tokio::time::Instant;
 
 /// Stores all commands in order; the reply is their number.
@@ -62,7 +62,7 @@ impl StateMachine for Recorder {
 }
 
 pub(crate) fn soon() -> Instant {
-    Instant::now() + Duration::from_secs(30)
+    Instant::now() + TIMEOUT
 }
 
 /// The commands of this member, once it has applied all acknowledged ones.

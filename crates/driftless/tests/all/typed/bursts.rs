@@ -151,6 +151,7 @@ fn calls_work_without_tokio() {
 
 #[tokio::test]
 async fn bytes_that_are_no_command_never_enter_the_log() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(3, |_| Typed::<Counter>::new()).unwrap();
     let leader = cluster.leader().await;
     let deadline = tokio::time::Instant::now() + Duration::from_secs(60);

@@ -2,6 +2,7 @@
 
 use super::{Command, Counter, Members, connect, proxy, until};
 use driftless::{CallError, Client, ClusterId, RequestId, StartError};
+use driftless_harness::with_stretched_times_async;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -106,19 +107,22 @@ async fn sessions_are_limited() {
     assert_eq!(refused, Err(CallError::TooManySessions { sessions_max: 2 }));
 }
 
-#[tokio::test]
-async fn sessions_expire_without_a_second_run() {
-    let members = Members::new(1);
-    let timeout = Duration::from_secs(2);
-    let _member = members.start(1, |port| port.sessions_max(2).session_timeout(timeout));
-    let (client, other) = (connect(&members.clients[0]).await, connect(&members.clients[0]).await);
-    assert_eq!(client.call(Command::Add(1)).await, Ok(1));
-    let id = client.request_id().await.unwrap();
-    client.call_once(id, Command::Add(1)).await.unwrap();
-    // Any use of the session would extend it.
-    tokio::time::sleep(timeout + Duration::from_millis(10)).await;
-    assert_eq!(other.call_once(id, Command::Add(1)).await, Err(CallError::Expired));
-    assert_eq!(client.call(Command::Add(1)).await, Ok(3), "an idle client opens a new session");
+#[test]
+fn sessions_expire_without_a_second_run() {
+    with_stretched_times_async(async |stretch| {
+        let members = Members::new(1);
+        let timeout = Duration::from_secs(2) * stretch;
+        let _member = members.start(1, |port| port.sessions_max(2).session_timeout(timeout));
+        let (client, other) =
+            (connect(&members.clients[0]).await, connect(&members.clients[0]).await);
+        assert_eq!(client.call(Command::Add(1)).await, Ok(1));
+        let id = client.request_id().await.unwrap();
+        client.call_once(id, Command::Add(1)).await.unwrap();
+        // Any use of the session would extend it.
+        tokio::time::sleep(timeout + Duration::from_millis(10)).await;
+        assert_eq!(other.call_once(id, Command::Add(1)).await, Err(CallError::Expired));
+        assert_eq!(client.call(Command::Add(1)).await, Ok(3), "an idle client opens a new session");
+    });
 }
 
 fn frame(body: &[u8]) -> Vec<u8> {
@@ -196,19 +200,24 @@ async fn a_client_that_cannot_connect_is_told_why() {
     assert!(matches!(second, Err(StartError::ListenForClients { .. })));
 }
 
-#[tokio::test]
-async fn a_member_without_a_majority_holds_a_limited_number_of_requests() {
-    let members = Members::new(3);
-    let _alone = members.start(1, |port| port.pending_max(2));
-    let client = connect(&members.clients[0]).await;
-    // Each of these queries may wait for a minute.
-    let query = frame(&[0xff, 0xff, 0, 0, 3, 0xc0]);
-    exchange(&members.clients[0], &[hello(), query.repeat(3)].concat(), "Busy").await;
-    let error =
-        client.with_timeout(Duration::from_secs(1)).call(Command::Add(1)).await.unwrap_err();
-    assert!(!error.may_be_done(), "{error}");
-    let _second = members.start(2, |port| port);
-    assert_eq!(client.query(()).await, Ok(0));
+#[test]
+fn a_member_without_a_majority_holds_a_limited_number_of_requests() {
+    with_stretched_times_async(async |stretch| {
+        let members = Members::new(3);
+        let _alone = members.start(1, |port| port.pending_max(2));
+        let client = connect(&members.clients[0]).await;
+        // Each of these queries may wait for a minute.
+        let query = frame(&[0xff, 0xff, 0, 0, 3, 0xc0]);
+        exchange(&members.clients[0], &[hello(), query.repeat(3)].concat(), "Busy").await;
+        let error = client
+            .with_timeout(Duration::from_secs(1) * stretch)
+            .call(Command::Add(1))
+            .await
+            .unwrap_err();
+        assert!(!error.may_be_done(), "{error}");
+        let _second = members.start(2, |port| port);
+        assert_eq!(client.query(()).await, Ok(0));
+    });
 }
 
 #[cfg(feature = "tls")]

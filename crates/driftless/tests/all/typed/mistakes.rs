@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 #[tokio::test]
 async fn a_timer_outlives_its_leader_and_an_idle_cluster_writes_nothing() {
+    driftless_harness::limit_test_time();
     let mut cluster = LocalCluster::start(3, |_| Typed::<Counter>::new()).unwrap();
     let leader = cluster.leader().await;
     let (delay, began) = (Duration::from_millis(1_500), Instant::now());
@@ -80,6 +81,7 @@ async fn a_new_command_waits_for_the_last_old_member_which_cannot_return() {
 
 #[tokio::test]
 async fn a_member_answers_while_a_command_is_slow() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(3, |_| Typed::<Counter>::new()).unwrap();
     let leader = cluster.leader().await;
     leader.call(Command::Add(1)).await.unwrap();

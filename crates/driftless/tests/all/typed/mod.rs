@@ -118,10 +118,5 @@ async fn connect(addresses: &str) -> Client<Counter> {
 }
 
 async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let wait = async {
-        while !holds().await {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(60), wait).await.expect(what);
+    driftless_harness::eventually_async(what, async || holds().await.then_some(())).await;
 }

@@ -177,6 +177,7 @@ async fn a_client_that_stops_reading_holds_up_no_command_for_long() {
 
 #[tokio::test]
 async fn a_call_that_is_not_polled_keeps_no_reply_from_the_others() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(1, |_| Typed::<Library>::new()).unwrap();
     let client = cluster.client().await.unwrap().with_timeout(PATIENCE);
     for _ in 0..20 {
@@ -212,6 +213,7 @@ async fn a_subscriber_gets_a_gap_after_a_restore() {
 
 #[tokio::test]
 async fn a_read_within_a_read_passes_a_waiting_command() {
+    driftless_harness::limit_test_time();
     let cluster = LocalCluster::start(1, |_| Typed::<Library>::new()).unwrap();
     let member = cluster.leader().await.with_timeout(PATIENCE);
     member.call(Order::Reply(0)).await.unwrap();
@@ -238,6 +240,7 @@ async fn a_read_within_a_read_passes_a_waiting_command() {
 
 #[tokio::test]
 async fn a_local_client_sees_time_and_timers_and_fails_over() {
+    driftless_harness::limit_test_time();
     let mut cluster = LocalCluster::start(3, |_| Typed::<Library>::with_queries()).unwrap();
     let client = cluster.client().await.unwrap().with_timeout(PATIENCE);
     let mut commands = client.subscribe("commands").await.unwrap();

@@ -99,6 +99,7 @@ async fn a_restart_begins_at_the_first_snapshot() {
 
 #[tokio::test]
 async fn a_local_cluster_names_a_field_that_is_not_rebuilt() {
+    driftless_harness::limit_test_time();
     for order in [Order::Sell, Order::SellQuietly] {
         let cluster = LocalCluster::start(1, |_| Typed::<Stock<0>>::new()).unwrap();
         let leader = cluster.leader().await;
