@@ -6,7 +6,7 @@ use crate::common::{
 };
 use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless::{Builder, Bytes, NodeId};
-use driftless_harness::reserve_address;
+use driftless_harness::Cluster;
 use std::fs::{self, Permissions};
 use std::io::{self, BufRead as _, BufReader, Read, Write as _};
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
@@ -84,25 +84,23 @@ fn run_member(id: &str) -> ! {
 }
 
 struct Site {
-    home: tempfile::TempDir,
-    peers: Vec<String>,
+    cluster: Cluster,
 }
 
 impl Site {
     fn new(members: usize) -> Self {
-        let peers = (0..members).map(|_| reserve_address()).collect();
-        Self { home: tempfile::tempdir().unwrap(), peers }
+        Self { cluster: Cluster::of(members) }
     }
 
     /// The path of member 1 is too long for a socket address.
     fn directory(&self, id: usize) -> PathBuf {
-        self.home.path().join(id.to_string().repeat(if id == 1 { 200 } else { 1 }))
+        self.cluster.home().join(id.to_string().repeat(if id == 1 { 200 } else { 1 }))
     }
 
     fn member(&self, program: &Path, id: usize) -> Command {
         let mut member = command(program);
         member.args(["--exact", "--nocapture", "app::a_lost_disk_is_replaced"]);
-        member.env("APP_MEMBER", id.to_string()).env("APP_PEERS", self.peers.join(","));
+        member.env("APP_MEMBER", id.to_string()).env("APP_PEERS", self.cluster.peers());
         member.env("APP_DIRECTORY", self.directory(id));
         member
     }
@@ -185,7 +183,7 @@ fn the_leadership_moves_and_members_are_removed_while_a_quorum_remains() {
     eventually("a follower names the leader", || {
         lead(2);
         let refusal = site.app(3, &["move-leader", "4"]).stderr;
-        let leader = format!("on member 2 at {}", site.peers[1]);
+        let leader = format!("on member 2 at {}", site.cluster.member(2).peer_address);
         String::from_utf8_lossy(&refusal).contains(&leader).then_some(())
     });
     assert!(failed(&site.app(1, &["remove", "9"]), 1).contains("are 1, 2, 3, 4"));
@@ -214,7 +212,7 @@ fn a_new_cluster_starts_from_an_export() {
     let (old, new) = (Site::new(1), Site::new(1));
     let mut member = old.start(1);
     assert_eq!(member.ask(&"x".repeat(1_000_000)), "1000000");
-    let file = old.home.path().join("export");
+    let file = old.cluster.home().join("export");
     succeeded(&old.app(1, &["export", file.to_str().unwrap()]));
     let nowhere = file.join("nowhere");
     assert!(failed(&old.app(1, &["export", nowhere.to_str().unwrap()]), 1).contains("nowhere"));
@@ -233,10 +231,10 @@ fn an_export_that_is_cut_off_leaves_no_file() {
         stream.write_all(b"driftless admin 1\nexport 1 7 4 0\n\x02\0\0\0ab").unwrap();
         BufReader::new(stream).read_line(&mut String::new()).unwrap();
     });
-    let file = site.home.path().join("export");
+    let file = site.cluster.home().join("export");
     assert!(failed(&site.app(2, &["export", file.to_str().unwrap()]), 3).contains("closed"));
     member.join().unwrap();
-    assert_eq!(fs::read_dir(site.home.path()).unwrap().count(), 1);
+    assert_eq!(fs::read_dir(site.cluster.home()).unwrap().count(), 1);
 }
 
 #[test]
@@ -296,7 +294,7 @@ fn only_the_user_of_the_member_and_root_are_served() {
         return report_skipped("only root can start processes of other users");
     }
     let site = Site::new(1);
-    let (home, directory) = (site.home.path(), site.directory(1));
+    let (home, directory) = (site.cluster.home(), site.directory(1));
     let set_mode = |path: &Path, mode| fs::set_permissions(path, Permissions::from_mode(mode));
     set_mode(home, 0o755).unwrap();
     fs::create_dir(&directory).unwrap();

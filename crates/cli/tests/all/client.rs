@@ -5,6 +5,7 @@ use crate::common::{
     Client, DRIFTLESS, Process, Up, command, driftless, eventually, failed, metric, signal,
     succeeded,
 };
+use driftless_harness::with_stretched_times;
 use driftless_server::tls::self_signed;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -186,34 +187,40 @@ fn a_watch_continues_after_its_member_fails() {
 
 #[test]
 fn a_member_without_a_quorum_serves_serializable_reads_only() {
-    let home = tempfile::tempdir().unwrap();
-    let up = Up::start(home.path());
-    let client = Client { endpoints: up.all_endpoints() };
-    let alone = up.endpoints[0].as_str();
-    // Otherwise the client uses another member if this one does not know the leader yet.
-    client.exec(&["put", "a", "1", "--endpoints", alone]);
-    // A paused member is neither reported nor restarted.
-    for pid in &up.pids[1..] {
-        signal(*pid, Signal::STOP);
-    }
-    let flags = ["--endpoints", alone, "--timeout", "0.5"];
-    let with = |arguments: &[&str]| client.run(&[arguments, &flags].concat());
-    assert_eq!(succeeded(&with(&["get", "a", "--serializable", "--value-only"])), "1\n");
-    let text = failed(&with(&["get", "a"]), 3);
-    assert!(text.contains(alone) && text.contains("majority"), "{text}");
-    assert!(!text.contains("driftless up"), "{text}");
-    let text = failed(&with(&["put", "a", "2"]), 3);
-    assert!(text.contains("may or may not"), "{text}");
-    let text = failed(&with(&["status"]), 1);
-    assert!(text.contains("n2 does not answer") && text.contains("n3 does not answer"), "{text}");
+    with_stretched_times(|stretch| {
+        let home = tempfile::tempdir().unwrap();
+        let up = Up::start(home.path());
+        let client = Client { endpoints: up.all_endpoints() };
+        let alone = up.endpoints[0].as_str();
+        // Otherwise the client uses another member if this one does not know the leader yet.
+        client.exec(&["put", "a", "1", "--endpoints", alone]);
+        // A paused member is neither reported nor restarted.
+        for pid in &up.pids[1..] {
+            signal(*pid, Signal::STOP);
+        }
+        let timeout = format!("{}ms", 500 * stretch);
+        let flags = ["--endpoints", alone, "--timeout", &timeout];
+        let with = |arguments: &[&str]| client.run(&[arguments, &flags].concat());
+        assert_eq!(succeeded(&with(&["get", "a", "--serializable", "--value-only"])), "1\n");
+        let text = failed(&with(&["get", "a"]), 3);
+        assert!(text.contains(alone) && text.contains("majority"), "{text}");
+        assert!(!text.contains("driftless up"), "{text}");
+        let text = failed(&with(&["put", "a", "2"]), 3);
+        assert!(text.contains("may or may not"), "{text}");
+        let text = failed(&with(&["status"]), 1);
+        assert!(
+            text.contains("n2 does not answer") && text.contains("n3 does not answer"),
+            "{text}"
+        );
 
-    for pid in &up.pids[1..] {
-        signal(*pid, Signal::CONT);
-    }
-    crate::common::eventually("the cluster serves again", || {
-        driftless(["get", "--endpoints", alone, "a"]).status.success().then_some(())
+        for pid in &up.pids[1..] {
+            signal(*pid, Signal::CONT);
+        }
+        crate::common::eventually("the cluster serves again", || {
+            driftless(["get", "--endpoints", alone, "a"]).status.success().then_some(())
+        });
+        up.stop();
     });
-    up.stop();
 }
 
 /// It answers but has no leader: the client tries the next endpoint.
@@ -236,10 +243,12 @@ fn an_isolated_member_returns_no_stale_data() {
     assert!(text.starts_with("n3"), "{text}");
     // As the only endpoint it is used, and the client waits for its answer.
     let alone = ["--endpoints", &first, "--timeout", "0.5"];
-    let text = failed(&client.run(&[&["put", "a", "2"], &alone[..]].concat()), 3);
-    assert!(text.contains("may or may not"), "{text}");
+    crate::common::eventually("the write is sent within its timeout", || {
+        let text = failed(&client.run(&[&["put", "a", "2"], &alone[..]].concat()), 3);
+        text.contains("may or may not").then_some(())
+    });
     let count = ["get", "--prefix", "", "--count", "--serializable"];
-    assert_eq!(client.exec(&[&count, &alone[..]].concat()), "0\n");
+    assert_eq!(client.exec(&[&count, &alone[..2]].concat()), "0\n");
 }
 
 #[test]

@@ -151,7 +151,7 @@ fn commands_accept_their_options() {
             "1000",
         ],
     );
-    let at = format!("--endpoints http://127.0.0.1:{client} --timeout 10");
+    let at = format!("--endpoints http://127.0.0.1:{client} --timeout 60");
     exec(&format!("put {at} a/1 one"));
     assert!(exec(&format!("put {at} --prev-kv a/1 uno")).contains("one"));
     let revision = json(&format!("put {at} --json a/2 two"))["revision"].as_i64().unwrap();

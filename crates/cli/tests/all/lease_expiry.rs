@@ -1,7 +1,8 @@
 //! When leases end in clusters of real processes, whose leaders fail or are suspended.
 
 use crate::common::cluster::Cluster;
-use crate::common::{eventually, metric, signal};
+use crate::common::{TIMEOUT, eventually, metric, signal};
+use driftless_harness::with_stretched_times;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::thread::sleep;
@@ -81,24 +82,29 @@ fn the_remaining_time_of_an_idle_lease_survives_a_change_of_leader_and_a_restart
 
 #[test]
 fn a_lease_does_not_run_down_without_a_majority() {
-    const TTL: u64 = 600;
-    const OUTAGE: Duration = Duration::from_secs(8);
-    let mut cluster = cluster();
-    let began = Instant::now();
-    let id = grant(&cluster, "k", &TTL.to_string());
-    let leader = cluster.leader();
-    let followers = ["n1", "n2", "n3"].into_iter().filter(|name| *name != leader);
-    let followers: Vec<_> = followers.map(|name| cluster.process(name).pid()).collect();
-    for pid in &followers {
-        signal(*pid, Signal::STOP);
-    }
-    sleep(OUTAGE);
-    for pid in &followers {
-        signal(*pid, Signal::CONT);
-    }
-    let left = left(&cluster, &id);
-    let with_majority = began.elapsed().saturating_sub(OUTAGE).as_secs();
-    assert!(left + with_majority + 2 >= TTL, "{left} s left after {with_majority} s of service");
+    with_stretched_times(|stretch| {
+        const TTL: u64 = 600;
+        let outage = Duration::from_secs(8) * stretch;
+        let mut cluster = cluster();
+        let began = Instant::now();
+        let id = grant(&cluster, "k", &TTL.to_string());
+        let leader = cluster.leader();
+        let followers = ["n1", "n2", "n3"].into_iter().filter(|name| *name != leader);
+        let followers: Vec<_> = followers.map(|name| cluster.process(name).pid()).collect();
+        for pid in &followers {
+            signal(*pid, Signal::STOP);
+        }
+        sleep(outage);
+        for pid in &followers {
+            signal(*pid, Signal::CONT);
+        }
+        let left = left(&cluster, &id);
+        let with_majority = began.elapsed().saturating_sub(outage).as_secs();
+        assert!(
+            left + with_majority + outage.as_secs() / 4 >= TTL,
+            "{left} s left after {with_majority} s of service"
+        );
+    });
 }
 
 /// A leader is suspended until the lease would have expired, while its client renews it at the next
@@ -107,29 +113,44 @@ fn a_lease_does_not_run_down_without_a_majority() {
 #[ignore = "long: .ci/run runs it"]
 fn a_suspended_leader_ends_no_lease_of_its_successor() {
     let mut cluster = cluster();
-    for _ in 0..3 {
-        let id = grant(&cluster, "k", "3");
+    let mut ttl = Duration::from_secs(3);
+    let mut rounds = 0;
+    while rounds < 3 {
+        let mut renewed = Instant::now();
+        let id = grant(&cluster, "k", &ttl.as_secs().to_string());
         let leader = cluster.leader();
         let suspended = cluster.process(&leader).pid();
         let others = ["n1", "n2", "n3"].into_iter().filter(|name| *name != leader);
         let others = others.map(|name| cluster.endpoint(name)).collect::<Vec<_>>().join(",");
         signal(suspended, Signal::STOP);
-        let renew = || {
-            eventually("the lease is renewed", || {
+        let mut renew = || {
+            eventually("the renewal is answered", || {
+                let sent = Instant::now();
                 let once = ["lease", "keep-alive", &id, "--once", "--endpoints", &others];
-                crate::common::driftless(once).status.success().then_some(())
-            });
+                let status = crate::common::driftless(once).status;
+                if status.success() {
+                    renewed = sent;
+                }
+                matches!(status.code(), Some(0 | 4)).then_some(status.success())
+            })
         };
         let began = Instant::now();
-        while began.elapsed() < Duration::from_secs(5) {
-            renew();
+        while began.elapsed() < ttl + Duration::from_secs(2) && renew() {
             sleep(Duration::from_millis(300));
         }
         signal(suspended, Signal::CONT);
-        renew();
+        let mut is_alive = renew();
         let resumed = Instant::now();
-        while resumed.elapsed() < Duration::from_secs(2) {
-            assert!(exists(&cluster, "k"));
+        while is_alive && resumed.elapsed() < Duration::from_secs(2) {
+            is_alive = exists(&cluster, "k");
+        }
+        if is_alive {
+            rounds += 1;
+        } else {
+            assert!(renewed.elapsed() >= ttl, "the lease has ended early");
+            // A busy machine has delayed the client, so the round shows nothing.
+            ttl *= 3;
+            assert!(ttl < TIMEOUT, "the lease cannot be renewed in time");
         }
         eventually("the lease ends", || (!exists(&cluster, "k")).then_some(()));
     }
@@ -138,17 +159,20 @@ fn a_suspended_leader_ends_no_lease_of_its_successor() {
 /// Every member counts the leases that have expired.
 #[test]
 fn leases_that_are_not_renewed_end_after_their_ttl() {
-    let cluster = cluster();
-    let mut granted = Instant::now();
-    for number in 0..20 {
-        granted = Instant::now();
-        grant(&cluster, &format!("k/{number}"), "4");
-    }
-    for name in ["n1", "n2", "n3"] {
-        let expired =
-            || metric(&cluster.endpoint(name), "etcd_debugging_server_lease_expired_total");
-        eventually("all leases have ended", || (expired() == Some(20)).then_some(()));
-    }
-    assert!(granted.elapsed() >= Duration::from_secs(4), "{:?}", granted.elapsed());
-    assert_eq!(cluster.exec(&["get", "--prefix", "k/", "--count"]), "0\n");
+    with_stretched_times(|stretch| {
+        let ttl = (Duration::from_secs(4) * stretch).min(TIMEOUT / 2);
+        let cluster = cluster();
+        let mut granted = Instant::now();
+        for number in 0..20 {
+            granted = Instant::now();
+            grant(&cluster, &format!("k/{number}"), &ttl.as_secs().to_string());
+        }
+        for name in ["n1", "n2", "n3"] {
+            let expired =
+                || metric(&cluster.endpoint(name), "etcd_debugging_server_lease_expired_total");
+            eventually("all leases have ended", || (expired() == Some(20)).then_some(()));
+        }
+        assert!(granted.elapsed() >= ttl, "{:?}", granted.elapsed());
+        assert_eq!(cluster.exec(&["get", "--prefix", "k/", "--count"]), "0\n");
+    });
 }

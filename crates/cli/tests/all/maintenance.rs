@@ -2,10 +2,10 @@
 //! defragmentation, automatic compaction. If etcd is installed, the same steps run against it,
 //! and both must answer alike.
 
-use crate::common::{DRIFTLESS, Process, command, eventually, first_ports, get, has_etcd};
+use crate::common::{DRIFTLESS, Process, command, eventually, get, has_etcd};
+use driftless_harness::{Cluster, with_stretched_times_async};
 use driftless_server::pb::{self, client};
 use std::process::Command;
-use tempfile::TempDir;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -15,30 +15,21 @@ struct Member {
     kv: client::KvClient,
     maintenance: client::MaintenanceClient,
     _process: Process,
-    _home: TempDir,
+    _cluster: Cluster,
 }
 
 impl Member {
     fn start(mut program: Command, options: &[&str]) -> Self {
-        let home = tempfile::tempdir().expect("temporary directory");
-        let (client_port, peer_port) = first_ports();
-        let endpoint = format!("127.0.0.1:{client_port}");
-        let (client, peer) =
-            (format!("http://{endpoint}"), format!("http://127.0.0.1:{peer_port}"));
-        program.args(["--name", "n1", "--initial-cluster", &format!("n1={peer}")]);
-        program.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-        program.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        program.arg("--data-dir").arg(home.path().join("data")).args(options);
-        let mut process = Process::spawn(program);
-        process.expect("ready to serve client requests");
-        let channel = Channel::from_shared(client).expect("valid URL");
+        let (cluster, process) = Cluster::of_one_server(program.args(options));
+        let member = cluster.member(1);
+        let channel = Channel::from_shared(member.client_url()).expect("valid URL");
         let channel = channel.connect_lazy();
         Self {
-            endpoint,
+            endpoint: member.client_address.clone(),
             kv: client::KvClient::new(channel.clone()),
             maintenance: client::MaintenanceClient::new(channel),
             _process: process,
-            _home: home,
+            _cluster: cluster,
         }
     }
 
@@ -133,29 +124,33 @@ async fn the_quota_works_like_in_etcd() {
     assert!(results.iter().all(|other| *other == results[0]), "{results:#?}");
 }
 
-#[tokio::test]
-async fn automatic_compaction_works_like_in_etcd() {
-    for program in programs() {
-        let retention = ["--auto-compaction-mode=periodic", "--auto-compaction-retention=1s"];
-        let mut member = Member::start(program, &retention);
-        let mut last = 0;
-        for _ in 0..5 {
-            last = member.put("k", 1).await.expect("put succeeds");
-        }
-        let at = |revision| pb::RangeRequest { key: "k".into(), revision, ..Default::default() };
-        member.kv.range(at(2)).await.expect("retention period has not passed");
-        let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
-        loop {
-            let answer = member.kv.range(at(last - 1)).await;
-            if let Err(refused) = answer {
-                assert_eq!(refused.code(), Code::OutOfRange, "{refused}");
-                break;
+#[test]
+fn automatic_compaction_works_like_in_etcd() {
+    with_stretched_times_async(async |stretch| {
+        for program in programs() {
+            let period = format!("--auto-compaction-retention={stretch}s");
+            let retention = ["--auto-compaction-mode=periodic", &period];
+            let mut member = Member::start(program, &retention);
+            let mut last = 0;
+            for _ in 0..5 {
+                last = member.put("k", 1).await.expect("put succeeds");
             }
-            assert!(std::time::Instant::now() < deadline, "the history was not compacted");
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+            let at =
+                |revision| pb::RangeRequest { key: "k".into(), revision, ..Default::default() };
+            member.kv.range(at(2)).await.expect("retention period has not passed");
+            let deadline = std::time::Instant::now() + crate::common::TIMEOUT;
+            loop {
+                let answer = member.kv.range(at(last - 1)).await;
+                if let Err(refused) = answer {
+                    assert_eq!(refused.code(), Code::OutOfRange, "{refused}");
+                    break;
+                }
+                assert!(std::time::Instant::now() < deadline, "the history was not compacted");
+                tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+            }
+            member.kv.range(at(last)).await.expect("current revision is kept");
         }
-        member.kv.range(at(last)).await.expect("current revision is kept");
-    }
+    });
 }
 
 /// The leader compacts automatically, also after a change of leader.

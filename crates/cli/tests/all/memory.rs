@@ -3,7 +3,7 @@
 use crate::common::{DRIFTLESS, Process, command, metric};
 use bytes::{Buf as _, Bytes, BytesMut};
 use driftless_api as pb;
-use driftless_harness::{ServerMember, initial_cluster};
+use driftless_harness::Cluster;
 use driftless_server::grpc::encode;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{Reason, RecvStream, SendStream};
@@ -24,7 +24,7 @@ fn formula(store_bytes: usize, connections: usize, waiting_calls: usize) -> usiz
 struct Member {
     process: Process,
     address: String,
-    _directory: tempfile::TempDir,
+    _cluster: Cluster,
 }
 
 struct Call {
@@ -40,11 +40,8 @@ struct Messages {
 
 impl Member {
     fn start() -> Self {
-        let (member, directory) = (ServerMember::on_loopback("m"), tempfile::tempdir().unwrap());
-        let options = member.options(&directory.path().join("m"), &initial_cluster([&member]));
-        let mut process = Process::spawn(command(DRIFTLESS).arg("serve").args(options));
-        process.expect("ready to serve client requests");
-        Self { process, address: member.client_address, _directory: directory }
+        let (cluster, process) = Cluster::of_one_server(command(DRIFTLESS).arg("serve"));
+        Self { process, address: cluster.clients(), _cluster: cluster }
     }
 
     async fn connect(&self) -> SendRequest<Bytes> {
@@ -254,6 +251,10 @@ async fn unread_responses_of_writes_stay_within_the_formula_and_all_arrive() {
         begun.spawn(call(&client, "KV/Txn", txn.clone(), true).await.messages());
     }
     let mut unread = Vec::new();
+    // The budget has room for these responses, so an earlier pause is one of the machine.
+    while unread.len() < 100 {
+        unread.push(begun.join_next().await.unwrap().unwrap().unwrap());
+    }
     while let Ok(Some(response)) = timeout(Duration::from_secs(2), begun.join_next()).await {
         unread.push(response.unwrap().unwrap());
     }

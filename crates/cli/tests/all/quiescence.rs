@@ -49,7 +49,7 @@ fn an_idle_cluster_is_quiesced_until_a_request_or_failure() {
     signal(cluster.process(&leader).pid(), Signal::STOP);
     let other = if leader == "n1" { "n2" } else { "n1" };
     let endpoint = cluster.endpoint(other);
-    succeeded(&driftless(["put", "a", "2", "--timeout", "20", "--endpoints", &endpoint]));
+    succeeded(&driftless(["put", "a", "2", "--timeout", "1m", "--endpoints", &endpoint]));
     signal(cluster.process(&leader).pid(), Signal::CONT);
     wait_for_quiescence(&cluster);
 

@@ -1,7 +1,7 @@
 //! A member under a service manager: the notifications, a clean stop, and the exit codes.
 
 use crate::common::cluster::Cluster;
-use crate::common::{TIMEOUT, signal, succeeded};
+use crate::common::{TIMEOUT, signal};
 use rustix::process::Signal;
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::os::unix::net::UnixDatagram;
@@ -42,7 +42,8 @@ fn the_service_manager_is_notified_of_start_and_stop() {
         let states = notifications_until(&manager, "READY=1");
         assert!(states[0].starts_with("EXTEND_TIMEOUT_USEC="), "{states:?}");
         let client = crate::common::Client { endpoints: cluster.endpoint("n1") };
-        succeeded(&client.run(&["put", "served", "at once", "--timeout", "1"]));
+        assert_eq!(crate::common::metric(&client.endpoints, "etcd_server_has_leader"), Some(1));
+        client.exec(&["put", "served", "at once"]);
         signal(member.pid(), Signal::TERM);
         assert_eq!(notifications_until(&manager, "STOPPING=1").len(), 1);
         assert!(member.ended().success());

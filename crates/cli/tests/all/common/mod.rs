@@ -4,10 +4,11 @@ pub(crate) mod cluster;
 pub(crate) mod migration;
 pub(crate) mod network;
 
-pub(crate) use driftless_harness::{Process, TIMEOUT, command, eventually, report_skipped, signal};
+pub(crate) use driftless_harness::{Process, TIMEOUT, eventually, report_skipped, signal};
 
 use driftless_harness::{Signal, reserve_ports};
 use serde_json::Value;
+use std::ffi::OsStr;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
@@ -26,6 +27,12 @@ pub(crate) fn first_ports() -> (u16, u16) {
     let distances = PORT_STEPS.map(|step| [step, step + 1]);
     let client = reserve_ports((1_100..2_700).step_by(2), distances.as_flattened());
     (client, client + 1)
+}
+
+/// A command in a clean environment. The time limit of the test also ends a wait for its output.
+pub(crate) fn command(program: impl AsRef<OsStr>) -> Command {
+    driftless_harness::limit_test_time();
+    driftless_harness::command(program)
 }
 
 /// Runs the program under test to its end.
@@ -173,29 +180,38 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    pub(crate) fn run(&self, arguments: &[&str]) -> Output {
+    fn command(&self, arguments: &[&str]) -> Command {
         let mut command = command(DRIFTLESS);
         command.args(arguments).env("DRIFTLESS_ENDPOINTS", &self.endpoints);
+        command
+    }
+
+    pub(crate) fn run(&self, arguments: &[&str]) -> Output {
+        self.command(arguments).output().expect("program is built")
+    }
+
+    /// Runs a command that must succeed. A busy machine can miss the default timeout of five seconds.
+    fn run_patiently(&self, arguments: &[&str]) -> Output {
+        let mut command = self.command(arguments);
+        command.env("DRIFTLESS_COMMAND_TIMEOUT", format!("{}s", TIMEOUT.as_secs()));
         command.output().expect("program is built")
     }
 
     /// Starts a command that keeps running.
     pub(crate) fn spawn(&self, arguments: &[&str]) -> Process {
-        let mut command = command(DRIFTLESS);
-        command.args(arguments).env("DRIFTLESS_ENDPOINTS", &self.endpoints);
-        Process::spawn(command)
+        Process::spawn(self.command(arguments))
     }
 
     /// The output of a command that must succeed.
     #[track_caller]
     pub(crate) fn exec(&self, arguments: &[&str]) -> String {
-        succeeded(&self.run(arguments))
+        succeeded(&self.run_patiently(arguments))
     }
 
     /// Runs a command that changes the members.
     #[track_caller]
     pub(crate) fn changes(&self, arguments: &[&str]) -> String {
-        succeeded(&once_healthy(|| self.run(arguments)))
+        succeeded(&once_healthy(|| self.run_patiently(arguments)))
     }
 
     /// The output of a command with `--json`.

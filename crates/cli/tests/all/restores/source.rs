@@ -182,7 +182,8 @@ pub(super) fn saved(endpoints: &str, file: &Path) -> Backup {
 
 /// Whether a cluster is a standby.
 pub(super) fn is_standby(client: &Client) -> bool {
-    let write = as_root(&client.endpoints, &["del", "no such key"]).output().unwrap();
+    let write =
+        as_root(&client.endpoints, &["del", "no such key"]).arg("--timeout=1m").output().unwrap();
     String::from_utf8_lossy(&write.stderr).contains("is a standby")
 }
 
