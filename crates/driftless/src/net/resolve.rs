@@ -70,7 +70,6 @@ fn begin(
 mod tests {
     use super::*;
     use std::sync::mpsc;
-    use std::time::Duration;
 
     #[tokio::test]
     async fn a_slow_name_server_does_not_delay_other_lookups() {
