@@ -11,6 +11,11 @@ pub fn set_connected(raft: &mut Raft, peers: impl Iterator<Item = NodeId>) {
     raft.server.connected = Some(peers.collect());
 }
 
+/// Sets the peers whose programs are too old to apply the log. They are about to stop, so only a forced change promotes them.
+pub fn set_too_old(raft: &mut Raft, peers: impl Iterator<Item = NodeId>) {
+    raft.server.too_old = peers.collect();
+}
+
 /// The driver uses TCP, which doubles its pause after each lost packet. So a connection can be silent for twice as long
 /// as packets were lost, and a leader waits for a second election timeout unless the connection has ended.
 pub fn allow_for_retransmissions(raft: &mut Raft) {

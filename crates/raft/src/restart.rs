@@ -139,6 +139,7 @@ impl Raft {
             peers_without_promise: BTreeSet::new(),
             unreachable: BTreeSet::new(),
             connected: None,
+            too_old: BTreeSet::new(),
             retransmission_us: 0,
             zones: BTreeMap::new(),
             lease_promise,

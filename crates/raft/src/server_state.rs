@@ -33,6 +33,8 @@ pub(crate) struct ServerState {
     pub(crate) unreachable: BTreeSet<NodeId>,
     /// The peers that the driver can send to, if it reports them (`quiesce.rs`).
     pub(crate) connected: Option<BTreeSet<NodeId>>,
+    /// The peers whose programs cannot apply the log, if the driver reports them.
+    pub(crate) too_old: BTreeSet<NodeId>,
     /// How long lost packets may stall a connection that works, if the driver has said so.
     pub(crate) retransmission_us: u64,
     /// The zones that the peers have reported.

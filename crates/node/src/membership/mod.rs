@@ -5,6 +5,7 @@ pub(crate) mod change_request;
 mod confirmation;
 pub(crate) mod leadership_transfers;
 pub(crate) mod obstacle;
+mod probation;
 pub(crate) mod slow_apply;
 pub(crate) mod versions;
 
@@ -16,6 +17,7 @@ use crate::membership::versions::VersionAgreement;
 use crate::peers::Peers;
 use crate::port::{Action, MemberChange, RequestError, RequestToken};
 use driftless_raft::{ChangeRefusal, Index, NodeId, Raft, Time};
+use probation::Probation;
 
 /// The maximum number of membership changes that are pending at one member.
 const CHANGE_REQUESTS_MAX: usize = 1_000;
@@ -34,6 +36,7 @@ pub(crate) struct ChangeContext<'a> {
 pub(crate) struct Changes {
     requests: Vec<ChangeRequest>,
     pub(crate) confirmation: Confirmation,
+    pub(crate) probation: Probation,
     pub(crate) transfers: LeadershipTransfers,
     pub(crate) versions: VersionAgreement,
     last_request: u64,
@@ -50,6 +53,7 @@ impl Changes {
         Self {
             requests: Vec::new(),
             confirmation: Confirmation::default(),
+            probation: Probation::default(),
             transfers: LeadershipTransfers::default(),
             versions: VersionAgreement::new(committed_at_start),
             last_request: first_request,

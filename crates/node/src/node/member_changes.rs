@@ -229,8 +229,16 @@ impl Node {
         actions.extend(self.changes.transfers.settle(moment.now, me, leader));
     }
 
-    /// As leader: proposes the versions that all members support, if they are newer.
+    /// Tells the algorithm which peers lack the agreed versions. As leader, also proposes the versions that all members
+    /// support, if they are newer.
     pub(super) fn agree_on_versions(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if !self.changes.versions.is_idle() {
+            let agreed = self.agreed_versions();
+            let is_too_old =
+                |id: &NodeId| self.peers.versions_of(*id).is_some_and(|it| !it.covers(agreed));
+            let too_old = self.peers.reached().keys().copied().filter(is_too_old);
+            driftless_raft::internal::set_too_old(&mut self.raft, too_old);
+        }
         let context = ChangeContext {
             now: moment.now,
             raft: &self.raft,

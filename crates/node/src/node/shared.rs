@@ -3,9 +3,10 @@
 use super::steps::StepBuffers;
 use crate::node::Node;
 use crate::node::sharing::Sharing;
-use crate::port::{Action, LinkId, StopReason};
+use crate::port::{Action, LinkId, Report, StopReason};
 use crate::storage::commit_records::CommitRecords;
-use driftless_raft::{Index, Input, Membership, Moment, NodeId};
+use driftless_codec::internal::{ApplyProbe, PeerMessage};
+use driftless_raft::{Index, Input, Membership, Moment, NodeId, Zone};
 use std::collections::BTreeSet;
 
 /// The operations that a host of many groups needs.
@@ -66,6 +67,22 @@ pub trait SharedNode {
     /// Works towards a log without the entries up to `through`. Returns false if no snapshot can
     /// cover them now.
     fn release_log(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) -> bool;
+
+    /// As leader: whether `learner` has stored and applied an entry that was committed after it had joined. If that is
+    /// not known yet, the learner is asked, and a later call has the answer.
+    fn probe_learner(&mut self, learner: NodeId, actions: &mut Vec<Action>) -> bool;
+
+    /// The newest snapshot cannot be read, for this reason. The node saves another one.
+    fn replace_snapshot(&mut self, why: String, actions: &mut Vec<Action>);
+
+    /// The zone of this member, or of a peer that has connected since this member's start.
+    fn zone_of(&self, id: NodeId) -> Option<Zone>;
+
+    /// Whether a peer belongs to a cluster with the same name that was restored or bootstrapped separately.
+    fn has_met_other_bootstrap(&self) -> bool;
+
+    /// Whether the addresses of a quorum of the members belong to one other cluster.
+    fn is_outvoted(&self) -> bool;
 
     /// Stops the node, and answers all waiting requests.
     fn stop_for(&mut self, reason: Option<StopReason>, actions: &mut Vec<Action>);
@@ -223,6 +240,47 @@ impl SharedNode for Node {
             self.compact_covered(moment, actions);
         }
         can_save
+    }
+
+    fn probe_learner(&mut self, learner: NodeId, actions: &mut Vec<Action>) -> bool {
+        let Some(&connected_at) = self.peers.reached().get(&learner) else { return false };
+        let Some(target) = self.changes.probation.open_target(&self.raft, learner, connected_at)
+        else {
+            return true;
+        };
+        self.peers.send_message(
+            learner,
+            &PeerMessage::ApplyProbe(ApplyProbe::Question(target)),
+            actions,
+        );
+        false
+    }
+
+    fn replace_snapshot(&mut self, why: String, actions: &mut Vec<Action>) {
+        if !self.lifecycle.has_stopped()
+            && !self.is_witness()
+            && self.snapshots.newest().is_some()
+            && self.snapshots.lose_newest()
+        {
+            actions.push(Action::Report(Report::SnapshotLost(why)));
+            self.advance_state_machine(actions);
+        }
+    }
+
+    fn zone_of(&self, id: NodeId) -> Option<Zone> {
+        if id == self.raft.id() {
+            Some(self.options.raft.zone)
+        } else {
+            self.peers.setup_of(id).map(|setup| setup.zone)
+        }
+    }
+
+    fn has_met_other_bootstrap(&self) -> bool {
+        self.peers.has_met_other_bootstrap()
+    }
+
+    fn is_outvoted(&self) -> bool {
+        self.peers.is_outvoted(self.raft.membership())
     }
 
     fn stop_for(&mut self, reason: Option<StopReason>, actions: &mut Vec<Action>) {

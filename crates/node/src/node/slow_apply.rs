@@ -41,13 +41,19 @@ impl Node {
         let now = moment.now;
         match probe {
             ApplyProbe::Question(last) => {
-                let is_faster = self.slow_apply.on_question(now, last);
-                if is_faster && last <= self.applier.applied().index && self.can_take_over(now) {
+                // A voter is asked whether it should lead, and a learner only whether it works (`probation.rs`).
+                let is_fit = if self.raft.membership().learners.contains(&self.raft.id()) {
+                    !self.is_corrupt() && !self.storage.space.is_low()
+                } else {
+                    self.slow_apply.on_question(now, last) && self.can_take_over(now)
+                };
+                if is_fit && last <= self.applier.applied().index {
                     let confirmation = PeerMessage::ApplyProbe(ApplyProbe::Confirmation(last));
                     self.peers.send_message(peer, &confirmation, actions);
                 }
             }
             ApplyProbe::Confirmation(last) => {
+                self.changes.probation.confirmed(peer, last);
                 if self.raft.role() == Role::Leader
                     && self.applier.is_busy()
                     && last == self.applier.last_begun()

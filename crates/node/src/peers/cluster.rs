@@ -55,6 +55,10 @@ impl ClusterView {
             return false;
         }
         self.foreign.insert(peer, theirs);
+        self.has_quorum_in(theirs, members)
+    }
+
+    fn has_quorum_in(&self, theirs: (u64, u64), members: &Membership) -> bool {
         !members.voters.is_empty() && members.is_quorum(|id| self.foreign.get(&id) == Some(&theirs))
     }
 
@@ -79,6 +83,15 @@ impl ClusterView {
 }
 
 impl Peers {
+    pub(crate) fn has_met_other_bootstrap(&self) -> bool {
+        !self.cluster.other_bootstraps.is_empty()
+    }
+
+    /// Whether the last replies of a quorum of `members` have come from one other cluster.
+    pub(crate) fn is_outvoted(&self, members: &Membership) -> bool {
+        self.cluster.foreign.values().any(|theirs| self.cluster.has_quorum_in(*theirs, members))
+    }
+
     /// Closes the link to a peer of another bootstrap. Neither of the two may accept the log of the
     /// other.
     pub(super) fn disconnect_other_bootstrap(

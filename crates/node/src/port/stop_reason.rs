@@ -77,8 +77,8 @@ impl fmt::Display for StopReason {
             ),
             Self::SnapshotUnusable(why) => write!(
                 f,
-                "the snapshot could not be loaded ({why}): restore the data directory of this \
-                 member; the other members continue without it"
+                "the snapshot could not be loaded ({why}): restart this member with an empty data \
+                 directory, as a replacement for a lost disk; the other members continue without it"
             ),
             Self::EntryDamaged(position) => write!(
                 f,
@@ -89,8 +89,8 @@ impl fmt::Display for StopReason {
                 f,
                 "member {peer} knows this member with another data directory, which was lost or \
                  replaced; without the votes and entries in it, this member could cause the loss \
-                 of acknowledged writes: restore the old data directory, or remove this member \
-                 and add it under a new name"
+                 of acknowledged writes: restore the old data directory, or restart this member \
+                 with an empty one, as a replacement for a lost disk"
             ),
             Self::OlderDisk { peer } => write!(
                 f,

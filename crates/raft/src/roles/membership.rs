@@ -93,7 +93,7 @@ impl Leader {
             if let Change::Promote(id) = *change
                 && !forced
             {
-                if !self.is_ready(server, id, now) {
+                if !self.is_ready(server, id, now) || server.too_old.contains(&id) {
                     return Err(ChangeRefusal::NotCaughtUp(id).into());
                 }
                 if !self.has_answered(id, server, now) {
