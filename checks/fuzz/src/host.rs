@@ -45,6 +45,8 @@ fn survey(input: &[u8]) {
         survey.add_round(directory.read(Clone::clone), vec![(NodeId(0), response)]);
         survey.health(NodeId(0));
         survey.plan_recoveries(None);
+        survey.plan_drain(NodeId(0));
+        survey.plan_rebalance();
     }
 }
 

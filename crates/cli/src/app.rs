@@ -2,12 +2,14 @@
 
 use crate::failure::Failure;
 use crate::hexadecimal;
-use crate::output::print;
+use crate::output::{notify, print};
 use clap::{Args, Subcommand};
 use driftless::internal::{
     AdminError, Request, ask, export, mark_as_replacement, mark_for_restore, recover_hosts,
 };
 use std::path::{Path, PathBuf};
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
 
 /// Operate a member or a host of an application that is built on the library
 #[derive(Subcommand)]
@@ -52,6 +54,9 @@ pub(crate) enum AppCommand {
     Export {
         /// The file. It replaces an existing one, and only your user can read it
         file: PathBuf,
+        /// On a host: leave out the data of these groups, such as 7,9
+        #[arg(long, value_name = "GROUPS", value_delimiter = ',', value_parser = |text: &str| text.trim().parse::<u64>(), conflicts_with = "group")]
+        without: Vec<u64>,
         #[command(flatten)]
         target: Target,
     },
@@ -59,6 +64,26 @@ pub(crate) enum AppCommand {
     Restore {
         /// A file from `export` or `recover-hosts`. The application reads it at its next start
         file: PathBuf,
+        #[command(flatten)]
+        directory: Directory,
+    },
+    /// On a host: list all groups, with their hosts, leaders and problems
+    Groups(Directory),
+    /// On a host: delete a group with all of its data, after a confirmation
+    DeleteGroup {
+        /// The ID of the group
+        group: u64,
+        /// The code that the command prints without this option
+        #[arg(long, value_name = "CODE")]
+        confirm: Option<u32>,
+        #[command(flatten)]
+        directory: Directory,
+    },
+    /// On a host: spread the groups over the zones and the hosts
+    Rebalance {
+        /// Only show the plan
+        #[arg(long)]
+        dry_run: bool,
         #[command(flatten)]
         directory: Directory,
     },
@@ -178,19 +203,20 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
                 With many groups, then wait until `driftless app status --check` succeeds.\n"
                 .into())
         }
-        AppCommand::Export { file, target } => Ok(
-            match target
-                .send(Request::Export, |directory, request| export(directory, request, file))?
-            {
-                Some(last) => {
-                    format!("{} has the state after entry {}.\n", file.display(), last.index.0)
-                }
-                None => format!(
-                    "{} has all groups. Each is consistent, but they are from different points in time.\n",
-                    file.display()
-                ),
-            },
-        ),
+        AppCommand::Export { file, without, target } => export_to(file, without, target),
+        AppCommand::Groups(it) => ask(&it.data_dir, Request::Groups),
+        AppCommand::DeleteGroup { group, confirm, directory } => {
+            ask(&directory.data_dir, Request::DeleteGroup(*group, *confirm))
+        }
+        AppCommand::Rebalance { dry_run, directory } => {
+            let plan = ask(&directory.data_dir, Request::PlanRebalance)?;
+            if *dry_run {
+                return Ok(plan);
+            }
+            // A closed output is reported with the result.
+            let _ = print(&plan);
+            ask_with_progress(&directory.data_dir, Request::Rebalance)
+        }
         AppCommand::Restore { file, directory } => {
             let description = mark_for_restore(&directory.data_dir, file)?;
             Ok(format!(
@@ -204,15 +230,57 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
         AppCommand::MoveGroup { group, hosts, directory } => {
             let words =
                 hosts.iter().flat_map(|list| list.split(',')).flat_map(str::split_whitespace);
-            ask(
+            ask_with_progress(
                 &directory.data_dir,
                 Request::MoveGroup(*group, &words.collect::<Vec<_>>().join(",")),
             )
         }
-        AppCommand::Drain(it) => ask(&it.directory.data_dir, Request::Drain(&it.member.id)),
+        AppCommand::Drain(it) => {
+            ask_with_progress(&it.directory.data_dir, Request::Drain(&it.member.id))
+        }
         AppCommand::RecoverGroups { confirm, target } => {
             target.send(confirm.map_or(Request::PlanRecovery, Request::Recover), ask)
         }
         AppCommand::RecoverHosts { file, data_dir } => recover_hosts(data_dir, file),
     }
+}
+
+fn export_to(file: &Path, without: &[u64], target: &Target) -> Result<String, AdminError> {
+    let left_out = without.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
+    let request =
+        if without.is_empty() { Request::Export } else { Request::ExportWithout(&left_out) };
+    let last = target.send(request, |directory, request| {
+        with_progress(directory, || export(directory, request, file))
+    })?;
+    let file = file.display();
+    if let Some(last) = last {
+        return Ok(format!("{file} has the state after entry {}.\n", last.index.0));
+    }
+    let except = if without.is_empty() { "" } else { " EXCEPT " };
+    Ok(format!(
+        "{file} has all groups{except}{left_out}. Each is consistent, but they are from different points in time.\n"
+    ))
+}
+
+fn ask_with_progress(directory: &Path, request: Request<'_>) -> Result<String, AdminError> {
+    with_progress(directory, || ask(directory, request))
+}
+
+/// Prints the progress of the host in `directory` while `work` runs. Single members and hosts of 0.1.5 report none.
+fn with_progress<T>(directory: &Path, work: impl FnOnce() -> T) -> T {
+    const INTERVAL: Duration = Duration::from_secs(3);
+    let (_running, ended) = mpsc::channel::<()>();
+    let directory = directory.to_owned();
+    std::thread::spawn(move || {
+        let mut shown = String::new();
+        while ended.recv_timeout(INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            if let Ok(text) = ask(&directory, Request::Progress)
+                && text != shown
+            {
+                text.trim().lines().for_each(notify);
+                shown = text;
+            }
+        }
+    });
+    work()
 }

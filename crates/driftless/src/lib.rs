@@ -105,7 +105,7 @@
 //!
 //! | task | begin with | related items |
 //! |---|---|---|
-//! | Split a service into many groups | [`Host`], [`Groups`] | [`HostClient`], [`GroupId`], [`GroupError`], [`Health`], [`LocalHosts`] |
+//! | Split a service into many groups | [`Host`], [`Groups`] | [`HostClient`], [`GroupId`], [`GroupError`], [`Health`], [`MovePlan`], [`LocalHosts`] |
 //! | Use your own encoding or disk | [`StateMachine`](machine::StateMachine), [`Handle::propose`] | [`Applied`], [`RequestError`] |
 //! | Use only the algorithm | the crate `driftless_raft`, which is `raft` here | [`Position`], [`Role`] |
 //!
@@ -167,7 +167,7 @@ pub use consensus::leadership::Follower;
 #[doc(hidden)]
 pub use consensus::wait_history::{WaitHistory, WaitTimes};
 #[doc(inline)]
-pub use driftless_host::internal::Health;
+pub use driftless_host::internal::{Health, MovePlan};
 pub use driftless_node::StartError as NodeStartError;
 #[doc(hidden)]
 pub use driftless_node::Wait;

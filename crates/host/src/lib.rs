@@ -38,9 +38,9 @@
 //! | `budgets.rs`, `catch_up.rs` | divide memory, disk space and bandwidth among the members |
 //! | `files/`, `machine.rs` | the disk and the state machines, without their types |
 //! | `calls/`, `report.rs` | the requests between hosts, and their reports about members |
-//! | `survey/` | the health of all groups, and the plans for a drain and for the recovery of groups |
+//! | `survey/` | the health of all groups, and the decisions of drains, rebalancing, new groups and recoveries |
 //! | `backup/` | backups, restores, and the recovery of a whole cluster |
-//! | `survivor.rs`, `spread.rs` | choose the log from which a group continues, and its new hosts |
+//! | `survivor.rs`, `spread.rs` | choose the log from which a group continues, and the hosts of a group |
 //! | `panics.rs`, `random.rs`, `summary.rs`, `wire.rs` | the panics of applications, random numbers, and helpers for texts and encodings |
 //!
 //! `docs/contributors/adr/0013-many-groups.md` has the reasons.
@@ -89,8 +89,8 @@ pub mod internal {
     };
     pub use crate::machine::{Machine, erased};
     pub use crate::port::{Factory, HostAction, HostEvent, Import, MemberEvent, Settings};
-    pub use crate::report::MemberReport;
-    pub use crate::summary::{name_hosts, summarise};
-    pub use crate::survey::{DrainPlan, Health, RecoveryPlan, Survey};
+    pub use crate::report::{HostReport, MachineRange};
+    pub use crate::summary::{name_groups, name_hosts, summarise};
+    pub use crate::survey::{Health, MovePlan, Moves, NewGroups, RecoveryPlan, Survey};
     pub use crate::survivor::Survivor;
 }

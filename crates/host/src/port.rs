@@ -5,6 +5,7 @@ use crate::files::GroupDisk;
 use crate::job::{Job, JobDone};
 use crate::log::{LogReport, LogTask};
 use crate::machine::Machine;
+use crate::report::MachineRange;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
 use driftless_node::internal::MemberOptions;
@@ -29,6 +30,10 @@ pub struct Settings {
     pub options: MemberOptions,
     /// Creates the state machines.
     pub factory: Factory,
+    /// The groups that the factory knows. Empty if the program cannot tell.
+    pub machines: Vec<MachineRange>,
+    /// Returns a problem that only the environment can see. The text continues the words "host 3".
+    pub problem: Arc<dyn Fn() -> Option<String> + Send + Sync>,
     /// The address for clients; empty if there is none.
     pub client_address: String,
     /// Whether the host asks the others to add it.

@@ -1,10 +1,49 @@
-//! The facts that a host reports about each of its members. Reading them wakes no group.
+//! The facts that a host reports about itself and its members. Reading them wakes no group.
 
-use driftless_node::raft::{GroupId, Index, LogTerms, Membership, NodeId, Position, Term};
+use driftless_node::raft::{GroupId, Index, LogTerms, Membership, NodeId, Position, Term, Zone};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// The answer of a host to a survey.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostReport {
+    /// The members that run or have stopped. Those that are still starting are missing.
+    pub(crate) members: Vec<MemberReport>,
+    pub(crate) facts: HostFacts,
+}
+
+/// A host of 0.1.5 reports none of these facts.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct HostFacts {
+    /// The zones of this host, and of the hosts that have connected to it since its start.
+    pub(crate) zones: BTreeMap<NodeId, Zone>,
+    pub(crate) machines: Vec<MachineRange>,
+    /// The versions of their state machines that its groups have agreed on, unless they are 0.
+    pub(crate) agreed: BTreeMap<GroupId, u32>,
+    /// Each text continues the words "host 3".
+    pub(crate) problems: Vec<String>,
+}
+
+/// The groups for which a program has one kind of state machine. The first range that contains a group decides.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MachineRange {
+    /// The IDs of the groups.
+    pub groups: Range<u64>,
+    /// The newest version of the state machine, or `u32::MAX` if only a running machine knows it.
+    pub version: u32,
+}
+
+impl HostFacts {
+    /// Whether the program is known to lack the state machine of `group`, or its version `agreed`.
+    pub(crate) fn is_too_old_for(&self, group: GroupId, agreed: u32) -> bool {
+        let machine = self.machines.iter().find(|machine| machine.groups.contains(&group.0));
+        !self.machines.is_empty() && machine.is_none_or(|machine| machine.version < agreed)
+    }
+}
 
 /// A member that its host has been told to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberReport {
+pub(crate) struct MemberReport {
     pub(crate) group: GroupId,
     pub(crate) id: NodeId,
     pub(crate) state: MemberState,

@@ -33,6 +33,8 @@ pub(crate) struct Shared {
     pub(crate) pauses: u64,
     /// See [`Settings::busy_groups_min`].
     pub(crate) busy_until: Time,
+    /// Set while another cluster seems to have replaced that of this host (`core/reconcile.rs`).
+    pub(crate) is_superseded: bool,
     random: Random,
 
     pub(crate) connections: Connections,
@@ -99,6 +101,7 @@ impl Shared {
             wall_clock: Duration::ZERO,
             pauses: 0,
             busy_until: Time(0),
+            is_superseded: false,
             random: Random::new(moment.random),
             connections: Connections::new(options.raft.election_timeout_us, chunk_bytes),
             space: SpaceBudget::default(),

@@ -19,12 +19,13 @@ pub fn summarise(texts: &BTreeMap<GroupId, String>) -> String {
     }
     let others: Vec<GroupId> = by_text.into_values().skip(LINES_MAX).flatten().collect();
     if !others.is_empty() {
-        let _ = writeln!(lines, "{}: other reasons", name_groups(&others));
+        let _ = writeln!(lines, "{}: not shown", name_groups(&others));
     }
     lines
 }
 
-pub(crate) fn name_groups(groups: &[GroupId]) -> String {
+/// For example, "groups 1, 2, 3". A long list ends with the number of the others.
+pub fn name_groups(groups: &[GroupId]) -> String {
     let first = name("group", groups.iter().take(IDS_MAX).map(|group| group.0));
     if groups.len() > IDS_MAX {
         format!("{first} and {} more", groups.len() - IDS_MAX)

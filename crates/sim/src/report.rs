@@ -38,9 +38,17 @@ pub(crate) enum HostSituation {
     BackupFailedOver,
     HostsRecovered,
     GroupRecovered,
+    GroupPlaced,
+    PlannedMoveEnded,
+    HostRemoved,
+    OldLearnerStopped,
+    OldHostsStayedOut,
+    OldHostsServed,
+    GroupImported,
+    CopyRecovered,
 }
 
-const HOST_SITUATIONS: [&str; 18] = [
+const HOST_SITUATIONS: [&str; 26] = [
     "a group was created",
     "a group was moved",
     "a group was deleted",
@@ -59,6 +67,14 @@ const HOST_SITUATIONS: [&str; 18] = [
     "a host could not supply a group to a backup",
     "the disks of some hosts were recovered and restored",
     "a group without a majority was recovered",
+    "the hosts of a new group were chosen",
+    "a drain or rebalancing moved a group",
+    "a host was drained and removed",
+    "a move waited for a host with an older application",
+    "old hosts resumed no group beside restored hosts",
+    "old hosts with a majority served beside restored hosts",
+    "restored hosts imported a group",
+    "hosts recovered a group from copies of their disks",
 ];
 
 macro_rules! situations {

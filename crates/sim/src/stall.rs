@@ -38,6 +38,7 @@ stalls! {
     Readmission: "A re-admission does not end",
     Backup: "A backup does not succeed",
     Recovery: "The recovery of a group does not end",
+    Procedure: "A procedure of the operator does not succeed",
     Agreement: "The members do not agree after the faults",
     Placement: "A host does not run its members",
     NewGroup: "A new group starts late",

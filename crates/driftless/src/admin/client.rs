@@ -81,6 +81,9 @@ fn grows_with_state(request: Request<'_>) -> bool {
     match request {
         Request::InGroup(_, request) => Request::parse(request).is_some_and(grows_with_state),
         Request::Export
+        | Request::ExportWithout(_)
+        | Request::PlanRebalance
+        | Request::Rebalance
         | Request::Readmit(_)
         | Request::HandOver
         | Request::Drain(_)

@@ -47,7 +47,23 @@ pub fn mark_for_restore(directory: &Path, file: &Path) -> Result<String, AdminEr
     let (path, description) =
         verify().map_err(|error| Refused(format!("cannot restore {}: {error}", file.display())))?;
     write(directory, START_FROM, path.as_os_str().as_encoded_bytes())?;
+    if is_replaced(directory, &path) {
+        // The file has come from a machine whose clock is ahead.
+        let date_mark = || {
+            let mark = File::options().write(true).open(directory.join(START_FROM))?;
+            mark.set_modified(path.metadata()?.modified()?)
+        };
+        date_mark()
+            .map_err(|error| Refused(format!("cannot prepare {}: {error}", directory.display())))?;
+    }
     Ok(description)
+}
+
+/// Whether `file` was written after the mark that names it, for example by the next backup. Earlier releases read the
+/// whole mark as a path, so it has no room for a checksum.
+pub(crate) fn is_replaced(directory: &Path, file: &Path) -> bool {
+    let modified = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
+    modified(&directory.join(START_FROM)).is_some_and(|marked| modified(file) > Some(marked))
 }
 
 /// Replaces any mark. The directory must exist, because only the operator knows its owner.
@@ -94,14 +110,25 @@ pub(crate) fn remove(directory: &Path) {
     }
 }
 
-/// The procedure, for the server log of a member that refuses a new disk or is refused with one.
-pub(crate) fn hint(report: &Report) -> Option<&'static str> {
-    let is_about_disk = matches!(
+fn is_about_disk(report: &Report) -> bool {
+    matches!(
         report,
         Report::PeerLostItsDisk { .. }
             | Report::RefusedBy { refusal: HelloRefusal::Incarnation, .. }
-    );
-    is_about_disk.then_some(
+    )
+}
+
+/// The procedure, for the server log of a host that refuses a new disk or is refused with one.
+pub(crate) fn hint_for_host(report: &Report) -> Option<&'static str> {
+    is_about_disk(report).then_some(
+        "a host that lost its disk must start on an empty directory, after `driftless app \
+         replace-disk`; the other hosts then re-admit it by themselves",
+    )
+}
+
+/// The same for a member of a single group.
+pub(crate) fn hint(report: &Report) -> Option<&'static str> {
+    is_about_disk(report).then_some(
         "a member that lost its disk must start on an empty directory, after `driftless app \
          replace-disk` or with `Builder::replace_lost_disk`; then run `driftless app readmit ID` on \
          another member, unless the leader has the option `readmit_lost_disks`",

@@ -14,7 +14,7 @@ use std::fmt;
 pub(super) const GREETING: &str = "driftless admin 1";
 pub(super) const DENIED: &str = "denied";
 /// The length of the longest line, with its line break.
-pub(super) const LINE_BYTES_MAX: u64 = 256;
+pub(super) const LINE_BYTES_MAX: u64 = 64 << 10;
 
 /// A request of an operator. A member is named by its ID as the operator typed it: in hexadecimal, or in
 /// decimal for a host.
@@ -46,6 +46,18 @@ pub enum Request<'a> {
     PlanRecovery,
     /// Recovers these groups, if their plan still has this code.
     Recover(u32),
+    /// A backup without these groups, which are separated by commas.
+    ExportWithout(&'a str),
+    /// The progress of the long operations of a host.
+    Progress,
+    /// The list of all groups.
+    Groups,
+    /// Deletes a group, if the code is right. Otherwise, the refusal has the code.
+    DeleteGroup(u64, Option<u32>),
+    /// Shows the moves that would rebalance the hosts.
+    PlanRebalance,
+    /// Makes these moves.
+    Rebalance,
     /// The request in this text applies to one group of a host.
     InGroup(u64, &'a str),
 }
@@ -66,6 +78,15 @@ impl<'a> Request<'a> {
             ["move-group", group, hosts] => Self::MoveGroup(group.parse().ok()?, hosts),
             ["plan-recovery"] => Self::PlanRecovery,
             ["recover", code] => Self::Recover(code.parse().ok()?),
+            ["export-without", groups] => Self::ExportWithout(groups),
+            ["progress"] => Self::Progress,
+            ["groups"] => Self::Groups,
+            ["delete-group", group] => Self::DeleteGroup(group.parse().ok()?, None),
+            ["delete-group", group, code] => {
+                Self::DeleteGroup(group.parse().ok()?, Some(code.parse().ok()?))
+            }
+            ["plan-rebalance"] => Self::PlanRebalance,
+            ["rebalance"] => Self::Rebalance,
             ["group", group, request] => Self::InGroup(group.parse().ok()?, request),
             _ => return None,
         })
@@ -88,6 +109,13 @@ impl fmt::Display for Request<'_> {
             Self::MoveGroup(group, hosts) => write!(f, "move-group {group} {hosts}"),
             Self::PlanRecovery => f.write_str("plan-recovery"),
             Self::Recover(code) => write!(f, "recover {code}"),
+            Self::ExportWithout(groups) => write!(f, "export-without {groups}"),
+            Self::Progress => f.write_str("progress"),
+            Self::Groups => f.write_str("groups"),
+            Self::DeleteGroup(group, None) => write!(f, "delete-group {group}"),
+            Self::DeleteGroup(group, Some(code)) => write!(f, "delete-group {group} {code}"),
+            Self::PlanRebalance => f.write_str("plan-rebalance"),
+            Self::Rebalance => f.write_str("rebalance"),
             Self::InGroup(group, request) => write!(f, "group {group} {request}"),
         }
     }

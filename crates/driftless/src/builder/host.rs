@@ -91,7 +91,12 @@ impl Builder<Groups> {
         let mut backup = File::open(file)
             .and_then(|opened| BackupFile::verify(Box::new(BufReader::new(opened))))
             .map_err(|error| StartError::Export { file: file.to_owned(), error: error.into() })?;
-        log::info!("host {} restores its groups from {}", self.node_id.0, file.display());
+        log::info!(
+            "host {} restores its groups from {}, {}",
+            self.node_id.0,
+            file.display(),
+            backup.describe()
+        );
         let write = |disk: &RealDisk| {
             let identity = Identity::new(self.cluster_id.0, self.node_id, getrandom::u64()?);
             options.drawn = getrandom::u64()?;

@@ -296,6 +296,13 @@ impl<M> Builder<M> {
                     "a member that joins cannot be restored: start it with the list of all members, or empty its data directory",
                 ));
             }
+            Some(Mark::StartFrom(file))
+                if marks::is_replaced(&directory, &file)
+                    && !matches!(owner_of(&directory), Ok(Some(_))) =>
+            {
+                let why = "it has changed since `driftless app restore`: repeat that command";
+                return Err(StartError::Export { file, error: std::io::Error::other(why).into() });
+            }
             Some(Mark::StartFrom(file)) => self.origin = Origin::Export(file),
             None => {}
         }

@@ -6,13 +6,10 @@ use super::view::MemberStart;
 use crate::admin::connection::{Executing, Reply, Service};
 use crate::admin::protocol::AdminError::{self, Negative, Refused};
 use crate::admin::protocol::Request;
-use driftless_host::internal::{GroupRecord, State, name_hosts};
+use driftless_host::internal::{GroupRecord, name_hosts};
 use driftless_node::raft::{GroupId, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
-
-const OTHER_CLUSTER: &str = "\nA host of another cluster has another name or list of hosts, or was not restored from the same file. \
-    Find out which side has the right data before you replace a disk.\n";
 
 impl Service for Host {
     fn execute<'a>(&'a self, request: Request<'a>) -> Executing<'a> {
@@ -28,8 +25,13 @@ impl Host {
     async fn reply_to(&self, request: Request<'_>) -> Result<Reply, AdminError> {
         Ok(Reply::Text(match request {
             Request::Status | Request::Check | Request::MayStop => {
-                let health = self.health().await?;
-                let text = format!("{health}\n{}", self.table_of_hosts());
+                let survey = self.survey().await?;
+                let health = survey.health(self.id());
+                let text = format!(
+                    "{health}{}\n{}",
+                    self.operations.describe(),
+                    self.table_of_hosts(&survey)
+                );
                 if request == Request::Check && !health.is_whole()
                     || request == Request::MayStop && !health.may_stop()
                 {
@@ -38,7 +40,24 @@ impl Host {
                 text
             }
             Request::Metrics => self.prometheus().await?,
-            Request::Export => return Ok(Reply::Backup(self.begin_backup().await?)),
+            Request::Export => return Ok(Reply::Backup(self.begin_backup(BTreeSet::new()).await?)),
+            Request::ExportWithout(words) => {
+                return Ok(Reply::Backup(self.begin_backup(group_ids(words)?).await?));
+            }
+            Request::Progress => self.operations.describe() + "\n",
+            Request::Groups => self.table_of_groups(&self.survey().await?),
+            Request::DeleteGroup(group, code) => {
+                self.delete_after_confirmation(GroupId(group), code).await?
+            }
+            Request::PlanRebalance => self.plan_rebalance().await?.to_string(),
+            Request::Rebalance => {
+                let plan = self.rebalance().await?;
+                format!(
+                    "Groups that have moved: {}. Groups that were left alone: {}.\n",
+                    plan.moves.len(),
+                    plan.left_alone.len()
+                )
+            }
             Request::Remove(word) => {
                 self.remove_host(host_id(word)?).await?;
                 removed(host_id(word)?)
@@ -59,7 +78,7 @@ impl Host {
                 if hosts.len() < words.split(',').count() {
                     return Err(Refused(format!("{words:?} names a host twice")));
                 }
-                self.move_group(GroupId(group), hosts.clone()).await?;
+                self.move_with_progress(GroupId(group), hosts.clone()).await?;
                 format!("Group {group} is on {}.\n", name_hosts(&hosts))
             }
             Request::PlanRecovery => self.describe_recovery(None).await?,
@@ -134,40 +153,66 @@ impl Host {
         Ok(text)
     }
 
-    fn table_of_hosts(&self) -> String {
-        let members = self.read_directory(count_members);
-        let mut table = "HOST    MEMBERS  STATE          ADDRESS\n".to_owned();
-        let mut hint = "";
-        for (id, host) in self.hosts().members {
-            let contact =
-                self.directory.shared.counters.known_contact(id).map(|contact| contact.read());
-            let state = match self.directory.reached_for(id) {
-                _ if id == self.id() => "this host",
-                Some(_) => "connected",
-                None if contact.is_some_and(|contact| contact.is_in_other_cluster) => {
-                    hint = OTHER_CLUSTER;
-                    "OTHER CLUSTER"
-                }
-                None => "not connected",
+    /// Shows what would be deleted, with a code. Deletes the group if `confirmed` is that code.
+    async fn delete_after_confirmation(
+        &self,
+        group: GroupId,
+        confirmed: Option<u32>,
+    ) -> Result<String, AdminError> {
+        self.refresh_directory().await?;
+        let deleted = format!("Group {} is deleted.\n", group.0);
+        let hosts = match self
+            .read_directory(|directory| directory.group(group).map(GroupRecord::hosts))
+            .map_err(|reply| refusal(group, reply))
+        {
+            Err(GroupError::Deleted(_)) => return Ok(deleted),
+            hosts => name_hosts(&hosts?),
+        };
+        // With the addresses, the code of one cluster deletes nothing in another.
+        let addresses: Vec<_> =
+            self.hosts().members.into_values().filter_map(|host| host.address).collect();
+        let code = crc32c::crc32c(format!("{} {}", group.0, addresses.join(" ")).as_bytes());
+        if confirmed == Some(code) {
+            self.delete_group(group).await?;
+            log::warn!("an operator has deleted group {}", group.0);
+            return Ok(deleted);
+        }
+        let verdict =
+            self.health().await?.problems.remove(&group).unwrap_or_else(|| "it is whole".into());
+        Err(Refused(format!(
+            "nothing was changed. Group {} is on {hosts}: {verdict}\n\
+             To erase all of its data, and its ID for good, repeat this command with --confirm {code}",
+            group.0
+        )))
+    }
+
+    async fn move_with_progress(
+        &self,
+        group: GroupId,
+        hosts: BTreeSet<NodeId>,
+    ) -> Result<(), GroupError> {
+        let operation = self.operations.begin(format!("the move of group {}", group.0));
+        let mut moving = std::pin::pin!(self.move_group(group, hosts));
+        loop {
+            let survey = tokio::select! {
+                moved = &mut moving => return moved,
+                survey = self.survey_later() => survey?,
             };
-            let _ = writeln!(
-                table,
-                "{:<6}  {:<7}  {state:13}  {}",
-                id.0,
-                members.get(&id).unwrap_or(&0),
-                host.address.unwrap_or_default()
+            operation.report(
+                survey
+                    .awaited_by_move(group)
+                    .unwrap_or_else(|| "its leader changes the members".into())
+                    + "\n",
             );
         }
-        table + hint
     }
 }
 
-fn count_members(directory: &State) -> BTreeMap<NodeId, usize> {
-    let mut counts = BTreeMap::new();
-    for host in directory.groups().flat_map(|(_, record)| record.hosts()) {
-        *counts.entry(host).or_default() += 1;
-    }
-    counts
+fn group_ids(words: &str) -> Result<BTreeSet<GroupId>, AdminError> {
+    let id = |word: &str| {
+        word.parse().map(GroupId).map_err(|_| Refused(format!("{word:?} is not the ID of a group")))
+    };
+    words.split(',').map(id).collect()
 }
 
 fn host_id(word: &str) -> Result<NodeId, AdminError> {

@@ -1,5 +1,6 @@
 //! Starts the threads of a host, connects them, and ends them in the right order.
 
+use super::certificates::Certificates;
 use super::client_port;
 use super::consensus::HostConsensus;
 use super::groups::{GroupKinds, Groups};
@@ -92,6 +93,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
     let pending_bytes_max = parts.options.pending_bytes_max;
     let kinds = Arc::new(std::mem::take(&mut parts.groups.kinds));
     let cancel_snapshots = CancelOnDrop::default();
+    let certificates = parts.certificates();
     let settings = parts.core_settings(kinds.clone(), &cancel_snapshots);
 
     let HostStorage { files, log, stored } = parts.storage;
@@ -142,6 +144,9 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
         view: handles.view,
         kinds,
         inbox,
+        certificates,
+        operations: Arc::default(),
+        placer: Arc::default(),
         timeout: None,
         peer_address,
         client_address: client_port.as_deref().map(BoundPort::address),
@@ -194,8 +199,11 @@ impl HostParts {
     fn core_settings(&self, kinds: Arc<GroupKinds>, cancel_snapshots: &CancelOnDrop) -> Settings {
         let is_test = matches!(self.network, HostNetwork::Local(_));
         let is_cancelled = cancel_snapshots.0.clone();
+        let certificates = self.certificates();
         Settings {
             options: self.options.clone(),
+            machines: kinds.ranges(),
+            problem: Arc::new(move || certificates.problem()),
             factory: Arc::new(move |group, member| {
                 let mut machine = (kinds.of(group)?.new_machine)(group, member);
                 if is_test {
@@ -211,6 +219,14 @@ impl HostParts {
                 Box::new(ThrottledSnapshot::new(frozen, is_cancelled.clone()))
             }),
         }
+    }
+
+    fn certificates(&self) -> Certificates {
+        let HostNetwork::Sockets { security, .. } = &self.network else {
+            return Certificates(Arc::default());
+        };
+        let for_clients = self.groups.port.iter().flat_map(|port| &port.security);
+        Certificates(security.iter().chain(for_clients).cloned().collect())
     }
 
     /// The address that the host registers in the directory, so that other hosts can redirect clients.

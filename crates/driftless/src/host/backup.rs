@@ -1,6 +1,6 @@
 //! Backs up all groups, and creates a group from an export.
 
-use super::error::GroupError;
+use super::error::{GroupError, refusal};
 use super::groups::GroupKinds;
 use super::handle::Host;
 use super::inbox::HostMessage;
@@ -8,7 +8,7 @@ use super::tasks;
 use crate::admin::connection::BackupParts;
 use crate::storage::export_file::{self, Export, ExportFileError, Exported};
 use crate::storage::whole_file;
-use driftless_host::internal::{Backup, BackupRequest, Command, Import};
+use driftless_host::internal::{Backup, BackupRequest, Command, Import, Reply};
 use driftless_node::RequestError;
 use driftless_node::codec::{Version, Versions};
 use driftless_node::raft::{GroupId, NodeId};
@@ -20,6 +20,9 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+/// How often a backup looks for silent hosts.
+const SILENCE_CHECK: Duration = Duration::from_secs(1);
+
 impl Host {
     /// Writes a backup of all groups to `file`, from which a new cluster can [start](crate::Builder::start_from). Each group
     /// has all commands that it acknowledged before this call, but **the groups are from different points in time**.
@@ -27,8 +30,21 @@ impl Host {
     /// The directory and every group need a majority. The file appears atomically, and only its owner can read it.
     /// If the future is dropped, the file may still appear.
     pub async fn export(&self, file: impl AsRef<Path>) -> Result<(), GroupError> {
-        let mut content =
-            BackupContent { parts: Some(self.begin_backup().await?), part: Cursor::default() };
+        self.export_without(file, []).await
+    }
+
+    /// Like [`export`](Self::export), but leaves out the data of `groups`, for example because they are broken. After a restore, these groups do not serve until they
+    /// are [imported](Self::import_group) or deleted.
+    pub async fn export_without(
+        &self,
+        file: impl AsRef<Path>,
+        groups: impl IntoIterator<Item = GroupId>,
+    ) -> Result<(), GroupError> {
+        let without = groups.into_iter().collect();
+        let mut content = BackupContent {
+            parts: Some(self.begin_backup(without).await?),
+            part: Cursor::default(),
+        };
         let path = file.as_ref().to_owned();
         let write = move || {
             whole_file::write(&path, |file| whole_file::copy(&mut content, file).map(drop)).map_err(
@@ -85,6 +101,7 @@ impl Host {
         }
 
         let member = self.member(group).await?;
+        self.check_disks_for_import(group).await?;
         let (report, saved) = oneshot::channel();
         let report = Box::new(|result| drop(report.send(result)));
         self.inbox.push(HostMessage::Import(
@@ -98,30 +115,60 @@ impl Host {
         loop {
             match member.any().read_barrier(deadline.min(self.deadline())).await {
                 Err(RequestError::NoLeader | RequestError::TimedOut)
-                    if Instant::now() < deadline => {}
+                    if Instant::now() < deadline =>
+                {
+                    self.check_disks_for_import(group).await?;
+                }
                 ready => return Ok(ready?),
             }
         }
     }
 
+    /// A member with a new disk may have voted before, so no import lets it vote again.
+    async fn check_disks_for_import(&self, group: GroupId) -> Result<(), GroupError> {
+        if self.survey_once().await?.has_lost_too_many_disks(group) {
+            return Err(GroupError::Invalid(format!(
+                "too many disks of group {} were replaced: recover it, or import the file under another ID",
+                group.0
+            )));
+        }
+        Ok(())
+    }
+
     /// Starts a backup, which ends early if the receiver is dropped.
-    pub(super) async fn begin_backup(&self) -> Result<BackupParts, RequestError> {
+    pub(super) async fn begin_backup(
+        &self,
+        without: BTreeSet<GroupId>,
+    ) -> Result<BackupParts, GroupError> {
         self.refresh_directory().await?;
+        for &group in &without {
+            if let Some(reply @ Reply::Unknown) =
+                self.read_directory(|directory| directory.group(group).err())
+            {
+                return Err(refusal(group, reply));
+            }
+        }
         let (sender, parts) = mpsc::channel(1);
         let host = self.clone();
         tasks::runtime()?.spawn(async move {
             tokio::select! {
-                outcome = host.back_up(&sender) => drop(sender.send(outcome.map(|()| Vec::new())).await),
+                outcome = host.back_up(&without, &sender) => drop(sender.send(outcome.map(|()| Vec::new())).await),
                 () = sender.closed() => {}
             }
         });
         Ok(parts)
     }
 
-    async fn back_up(&self, parts: &mpsc::Sender<Result<Vec<u8>, String>>) -> Result<(), String> {
+    async fn back_up(
+        &self,
+        without: &BTreeSet<GroupId>,
+        parts: &mpsc::Sender<Result<Vec<u8>, String>>,
+    ) -> Result<(), String> {
         let id = getrandom::u64().map_err(|error| error.to_string())?;
         let this_host = self.id();
-        let mut backup = self.read_directory(|directory| Backup::new(directory, this_host, id));
+        let mut backup =
+            self.read_directory(|directory| Backup::new(directory, this_host, id, without));
+        let operation = self.operations.begin("the backup".into());
         let mut responses = JoinSet::new();
         loop {
             let now = self.directory.shared.clock.now();
@@ -133,7 +180,7 @@ impl Host {
                     if after_us > 0 {
                         tokio::time::sleep(Duration::from_micros(after_us)).await;
                     }
-                    (group, host.ask(to, request).await)
+                    (group, to, host.ask(to, request).await)
                 });
             }
             let part = backup.take_output();
@@ -143,10 +190,11 @@ impl Host {
             if backup.is_complete() {
                 return Ok(());
             }
-            let (group, response) = tasks::joined(
-                responses.join_next().await.expect("an incomplete backup has a request"),
-            );
-            backup.on_response(group, response.map_err(|error| error.to_string())?);
+            operation.report(backup.progress());
+            if let Ok(ended) = tokio::time::timeout(SILENCE_CHECK, responses.join_next()).await {
+                let (group, from, response) = tasks::joined(ended.ok_or("a group has no host")?);
+                backup.on_response(group, from, response.map_err(|error| error.to_string())?);
+            }
         }
     }
 }

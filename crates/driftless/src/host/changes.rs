@@ -37,7 +37,7 @@ impl Host {
     }
 
     /// Makes `hosts` the voters of a group, and removes all of its other members. The group serves
-    /// meanwhile. New members are learners until they have caught up.
+    /// meanwhile. New members are learners until they have stored and applied the commands from before the move.
     ///
     /// The call waits until the move is complete, which has no time limit unless
     /// [`with_timeout`](Self::with_timeout) has set one. The hosts complete the move in any case, also
@@ -119,6 +119,11 @@ impl Host {
         group: GroupId,
         hosts: &BTreeSet<NodeId>,
     ) -> Result<(), GroupError> {
+        self.check_group_id(group)?;
+        self.check_hosts(hosts).await
+    }
+
+    pub(super) fn check_group_id(&self, group: GroupId) -> Result<(), GroupError> {
         if group == DIRECTORY {
             let why = "the highest group ID is reserved: choose another ID";
             return Err(GroupError::Invalid(why.into()));
@@ -127,7 +132,7 @@ impl Host {
             let why = format!("no range of `Groups` contains the ID {}", group.0);
             return Err(GroupError::Invalid(why));
         }
-        self.check_hosts(hosts).await
+        Ok(())
     }
 
     /// Waits until all hosts have agreed on the newest commands of the directory.
@@ -188,7 +193,7 @@ impl Host {
 
     /// Waits until the hosts have applied the directory up to `index`, so that the application finds its
     /// change on whichever host it uses next.
-    async fn wait_for_propagation(&self, index: Index) -> Result<(), GroupError> {
+    pub(super) async fn wait_for_propagation(&self, index: Index) -> Result<(), GroupError> {
         let is_applied_here = |view: &View, _: &State| {
             view.progress.is_some_and(|progress| progress.this_host >= index)
         };

@@ -2,6 +2,7 @@
 
 use super::member_handle::{HandleParts, MemberHandle};
 use crate::typed::options::ClientPort;
+use driftless_host::internal::MachineRange;
 use driftless_host::internal::{Machine, erased};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
@@ -31,8 +32,7 @@ pub(super) struct GroupKinds(Vec<GroupKind>);
 ///
 /// Invariant: `new_handle` expects the reader of a state machine from `new_machine`.
 pub(super) struct GroupKind {
-    /// The standard library's form of any range.
-    ids: (Bound<u64>, Bound<u64>),
+    range: MachineRange,
     pub(super) new_machine: Box<dyn Fn(GroupId, NodeId) -> Box<dyn Machine> + Send + Sync>,
     pub(super) new_handle: fn(HandleParts) -> MemberHandle,
     /// A typed state machine has no files, so a second one of the same member does no harm.
@@ -62,7 +62,7 @@ impl Groups {
             share_events(&machine.reader(), events.clone());
             machine
         };
-        self.with_kind(ids, new_machine, MemberHandle::typed::<A>)
+        self.with_kind(ids, A::VERSION, new_machine, MemberHandle::typed::<A>)
     }
 
     /// The groups with these IDs run a [`StateMachine`] that works on bytes.
@@ -74,7 +74,7 @@ impl Groups {
         ids: impl RangeBounds<u64>,
         machine: impl Fn(GroupId, NodeId) -> M + Send + Sync + 'static,
     ) -> Self {
-        self.with_kind(ids, machine, MemberHandle::untyped::<M>)
+        self.with_kind(ids, u32::MAX, machine, MemberHandle::untyped::<M>)
     }
 
     /// Serves [`HostClient`](crate::HostClient)s in other processes, on an address or a [`ClientPort`].
@@ -86,11 +86,23 @@ impl Groups {
     fn with_kind<M: StateMachine>(
         mut self,
         ids: impl RangeBounds<u64>,
+        version: u32,
         new_machine: impl Fn(GroupId, NodeId) -> M + Send + Sync + 'static,
         new_handle: fn(HandleParts) -> MemberHandle,
     ) -> Self {
+        // No group has the highest ID.
+        let start = match ids.start_bound() {
+            Bound::Included(id) => *id,
+            Bound::Excluded(id) => id.saturating_add(1),
+            Bound::Unbounded => 0,
+        };
+        let end = match ids.end_bound() {
+            Bound::Included(id) => id.saturating_add(1),
+            Bound::Excluded(id) => *id,
+            Bound::Unbounded => u64::MAX,
+        };
         self.kinds.0.push(GroupKind {
-            ids: (ids.start_bound().cloned(), ids.end_bound().cloned()),
+            range: MachineRange { groups: start..end, version },
             new_machine: Box::new(move |group, member| erased(new_machine(group, member))),
             new_handle,
             is_typed: !M::takes_any_bytes(),
@@ -107,13 +119,17 @@ impl Default for Groups {
 
 impl fmt::Debug for Groups {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.kinds.0.iter().map(|kind| kind.ids)).finish()
+        f.debug_list().entries(self.kinds.0.iter().map(|kind| &kind.range.groups)).finish()
     }
 }
 
 impl GroupKinds {
     /// The kind of `group`, unless no range contains its ID.
     pub(super) fn of(&self, group: GroupId) -> Option<&GroupKind> {
-        self.0.iter().find(|kind| kind.ids.contains(&group.0))
+        self.0.iter().find(|kind| kind.range.groups.contains(&group.0))
+    }
+
+    pub(super) fn ranges(&self) -> Vec<MachineRange> {
+        self.0.iter().map(|kind| kind.range.clone()).collect()
     }
 }

@@ -1,16 +1,18 @@
 //! The application's interface to a host: its lookups, and its end. The files beside this one have the other methods.
 
+use super::certificates::Certificates;
 use super::directory::{hosts_of, is_placed_on};
 use super::error::{GroupError, refusal};
 use super::groups::GroupKinds;
 use super::inbox::{Call, HostInbox, HostMessage};
 use super::member_handle::MemberHandle;
+use super::progress::Operations;
 use super::view::{MemberStart, View};
 use crate::error::NodeFailure;
 use crate::handle::{Handle, TIMEOUT_MAX};
 use crate::metrics::Metrics;
 use crate::typed::background;
-use driftless_host::internal::{Directory, HostRequest, HostResponse, Reply, State};
+use driftless_host::internal::{Directory, HostRequest, HostResponse, NewGroups, Reply, State};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Members, RequestError};
@@ -67,10 +69,21 @@ pub struct Host {
     pub(super) view: watch::Receiver<View>,
     pub(super) kinds: Arc<GroupKinds>,
     pub(super) inbox: Arc<HostInbox>,
+    pub(super) certificates: Certificates,
+    pub(super) operations: Arc<Operations>,
+    pub(super) placer: Arc<tokio::sync::Mutex<Option<Placer>>>,
     /// The timeout that the application has set.
     pub(super) timeout: Option<Duration>,
     pub(super) peer_address: SocketAddr,
     pub(super) client_address: Option<SocketAddr>,
+}
+
+/// A recent survey, which thousands of creations may share.
+pub(super) struct Placer {
+    pub(super) new_groups: NewGroups,
+    pub(super) valid_until: Instant,
+    /// The hosts that were connected.
+    pub(super) connected: Vec<NodeId>,
 }
 
 impl Host {

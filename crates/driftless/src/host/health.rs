@@ -52,15 +52,28 @@ impl Host {
             "1 while the disk is nearly full.",
             u8::from(self.directory.status().low_space),
         );
+        if let Some(seconds) = self.certificates.expire_at() {
+            text.gauge(
+                "driftless_certificate_expiry_timestamp_seconds",
+                "When the first certificate of this host expires.",
+                seconds,
+            );
+        }
         write_counters(&mut text, &metrics);
         write_durations(&mut text, &metrics);
         Ok(text.finish())
     }
 
-    pub(super) async fn survey(&self) -> Result<Survey, RequestError> {
-        let began = Instant::now();
+    /// A survey with one round, in which a busy follower seems to be behind.
+    pub(super) async fn survey_once(&self) -> Result<Survey, RequestError> {
         let mut survey = Survey::default();
         self.add_round(&mut survey).await?;
+        Ok(survey)
+    }
+
+    pub(super) async fn survey(&self) -> Result<Survey, RequestError> {
+        let began = Instant::now();
+        let mut survey = self.survey_once().await?;
         for pause_ms in PAUSES_MS {
             if !survey.is_changing() || began.elapsed() > LAST_ROUND {
                 break;

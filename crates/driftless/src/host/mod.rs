@@ -19,11 +19,12 @@
 //! The command of another process reaches the member's inbox through `client.rs`, `streams.rs`,
 //! `client_port.rs` and `group_service.rs`.
 //!
-//! `admin.rs` passes the commands of an operator to `health.rs`, `maintenance.rs`, `backup.rs` and `recovery.rs`.
+//! `admin.rs` passes the commands of an operator to `health.rs`, `maintenance.rs`, `placement.rs`, `backup.rs` and `recovery.rs`.
 
 mod admin;
 mod assembly;
 mod backup;
+mod certificates;
 mod changes;
 mod client;
 mod client_port;
@@ -40,9 +41,12 @@ mod log_thread;
 mod maintenance;
 mod member;
 mod member_handle;
+mod placement;
 mod pool;
+mod progress;
 mod recovery;
 mod streams;
+mod tables;
 mod tasks;
 mod thread_tracker;
 mod totals;

@@ -11,7 +11,7 @@ use tokio::runtime;
 use tokio::task::{JoinError, JoinSet};
 
 /// How many groups an operation works on at once, so that the other groups keep serving.
-const GROUPS_AT_ONCE: usize = 64;
+pub(super) const GROUPS_AT_ONCE: usize = 64;
 
 pub(super) fn runtime() -> Result<runtime::Handle, RequestError> {
     background::runtime().map_err(|_| RequestError::Busy)

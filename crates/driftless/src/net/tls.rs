@@ -1,6 +1,7 @@
 //! Encrypts connections to peers with TLS.
 
 use crate::net::security::{Handshake, SecureStream, Security};
+use driftless_tls::FileRole;
 use driftless_tls::{Stream, Tls, TlsFailure, TlsStream};
 use std::io;
 use std::net::IpAddr;
@@ -16,6 +17,14 @@ impl Security for Tls {
     fn connect<'a>(&'a self, stream: TcpStream, authority: &'a str) -> Handshake<'a> {
         const NOT_TLS: &str = "it does not use TLS: its peer URLs must begin with http://";
         Box::pin(async move { opened(Self::connect(self, stream, authority).await, NOT_TLS) })
+    }
+
+    fn expires_at(&self) -> Option<i64> {
+        let own = self
+            .validities()
+            .into_iter()
+            .filter(|it| matches!(it.role, FileRole::Certificate | FileRole::ClientCertificate));
+        own.map(|validity| validity.end).min()
     }
 
     fn has_certificate(&self) -> bool {

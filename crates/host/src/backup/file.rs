@@ -2,6 +2,7 @@
 //! last record.
 
 use crate::directory::DIRECTORY;
+use crate::summary::name_groups;
 use crate::wire::{put_ids, read_ids};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_node::codec::EntryKind;
@@ -37,7 +38,7 @@ pub(super) struct GroupHead {
     pub(super) hosts: BTreeSet<NodeId>,
     /// The last term of the group, and the index of its snapshot, which is 0 if there is none.
     pub(super) base: Position,
-    /// Whether no data of the group has survived.
+    /// Whether no data of the group has survived, or the operator has left it out.
     pub(super) is_lost: bool,
 }
 
@@ -128,7 +129,16 @@ impl BackupFile {
 
     /// A text with which an operator can compare the files on several machines.
     pub fn describe(&self) -> String {
-        format!("the backup {:016x} of {} groups", self.id, self.groups.len())
+        let text = format!("the backup {:016x} of {} groups", self.id, self.groups.len());
+        let lost: Vec<GroupId> =
+            self.groups.iter().filter(|(_, it)| it.head.is_lost).map(|(group, _)| *group).collect();
+        if lost.is_empty() {
+            return text;
+        }
+        format!(
+            "{text}, WITHOUT THE DATA of {}, which you must import or delete",
+            name_groups(&lost)
+        )
     }
 
     pub(super) fn seek(&mut self, offset: u64) -> io::Result<()> {

@@ -12,6 +12,7 @@ use driftless_node::codec::{Entry, Version, Versions};
 use driftless_node::internal::{ContinuedLog, read_sidecar, record_bytes};
 use driftless_node::log::{Identity, Log, Options, Record};
 use driftless_node::machine::Snapshot;
+use driftless_node::raft::Zone;
 use driftless_node::raft::{GroupId, HardState, Index, Membership, NodeId, Position};
 use driftless_node::{RestoredState, continued_state, restored_state_of, versions_in};
 use std::collections::BTreeMap;
@@ -64,12 +65,15 @@ pub fn restore(
 /// A group keeps those of its hosts whose IDs the new cluster has.
 fn place_groups(backup: &BackupFile, hosts: &BTreeMap<NodeId, String>) -> State {
     let members = backup.groups.values().flat_map(|group| &group.head.hosts);
-    let mut spread = Spread::new(hosts.keys().copied(), members.copied());
+    // No host knows the zones of the others yet.
+    let mut spread = Spread::new(hosts.keys().map(|host| (*host, Zone(0))), members.copied());
     let mut directory = State::with_deleted(backup.deleted.clone());
     for (&group, stored) in &backup.groups {
         // Without its record, the application would create a lost group again, with an empty state.
         let checksum = if stored.head.is_lost { ANY_EXPORT } else { backup.id };
-        let import = Command::Import(group, spread.replace(&stored.head.hosts, &[]), checksum);
+        let before = &stored.head.hosts;
+        let import =
+            Command::Import(group, spread.choose(before.clone(), before.len(), |_| true), checksum);
         directory.apply(import).expect("the group is new, and has hosts");
     }
     directory

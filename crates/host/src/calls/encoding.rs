@@ -1,13 +1,15 @@
 //! The requests and responses between hosts as bytes. The first byte is the kind.
 
 use super::{HostRequest, HostResponse};
-use crate::report::{Integrity, LogFacts, MemberReport, MemberState, Running};
+use crate::report::{
+    HostFacts, HostReport, Integrity, LogFacts, MachineRange, MemberReport, MemberState, Running,
+};
 use crate::wire::{ID_BYTES, put_ids, put_optional, read_ids, read_optional};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_node::SnapshotChunk;
 use driftless_node::codec::wire::{DecodeError, Reader, put_bytes, put_membership, put_position};
 use driftless_node::log::SnapshotMeta;
-use driftless_node::raft::{GroupId, Index, NodeId, Term};
+use driftless_node::raft::{GroupId, Index, NodeId, Term, Zone};
 
 const MEMBERS: u8 = 1;
 const EXPORT: u8 = 2;
@@ -58,12 +60,13 @@ impl HostResponse {
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         match self {
-            Self::Members(reports) => {
+            Self::Members(report) => {
                 out.put_u8(MEMBERS);
-                out.put_u32_le(reports.len() as u32);
-                for report in reports {
-                    put_report(&mut out, report);
+                out.put_u32_le(report.members.len() as u32);
+                for member in &report.members {
+                    put_report(&mut out, member);
                 }
+                put_facts(&mut out, &report.facts);
             }
             Self::Chunk(chunk) => {
                 out.put_u8(CHUNK);
@@ -86,7 +89,10 @@ impl HostResponse {
     pub fn decode(body: Bytes) -> Result<Self, DecodeError> {
         let reader = &mut Reader::new(body);
         Ok(match reader.u8("the kind")? {
-            MEMBERS => Self::Members(read_list(reader, read_report)?),
+            MEMBERS => Self::Members(Box::new(HostReport {
+                members: read_list(reader, read_report)?,
+                facts: read_facts(reader)?,
+            })),
             CHUNK => Self::Chunk(Box::new(SnapshotChunk {
                 meta: SnapshotMeta {
                     last: reader.position("the snapshot")?,
@@ -101,6 +107,51 @@ impl HostResponse {
             kind => return Err(DecodeError::Invalid { what: "the kind", value: kind.into() }),
         })
     }
+}
+
+fn put_facts(out: &mut BytesMut, HostFacts { zones, machines, agreed, problems }: &HostFacts) {
+    out.put_u32_le(zones.len() as u32);
+    for (host, zone) in zones {
+        out.put_u64_le(host.0);
+        out.put_u64_le(zone.0);
+    }
+    out.put_u32_le(machines.len() as u32);
+    for MachineRange { groups, version } in machines {
+        out.put_u64_le(groups.start);
+        out.put_u64_le(groups.end);
+        out.put_u32_le(*version);
+    }
+    out.put_u32_le(agreed.len() as u32);
+    for (group, version) in agreed {
+        out.put_u64_le(group.0);
+        out.put_u32_le(*version);
+    }
+    out.put_u32_le(problems.len() as u32);
+    for problem in problems {
+        put_bytes(out, problem.as_bytes());
+    }
+}
+
+fn read_facts(reader: &mut Reader) -> Result<HostFacts, DecodeError> {
+    let mut facts = HostFacts::default();
+    // The response of a host of 0.1.5 ends here.
+    if reader.remaining() == 0 {
+        return Ok(facts);
+    }
+    for _ in 0..reader.u32("the number of zones")? {
+        facts.zones.insert(NodeId(reader.u64("a host")?), Zone(reader.u64("its zone")?));
+    }
+    for _ in 0..reader.u32("the number of state machines")? {
+        let groups = reader.u64("the first group")?..reader.u64("the end of the groups")?;
+        facts.machines.push(MachineRange { groups, version: reader.u32("their version")? });
+    }
+    for _ in 0..reader.u32("the number of agreed versions")? {
+        facts.agreed.insert(GroupId(reader.u64("a group")?), reader.u32("its version")?);
+    }
+    for _ in 0..reader.u32("the number of problems")? {
+        facts.problems.push(read_text(reader)?);
+    }
+    Ok(facts)
 }
 
 fn put_report(out: &mut BytesMut, report: &MemberReport) {

@@ -2,7 +2,7 @@
 
 mod encoding;
 
-use crate::report::MemberReport;
+use crate::report::HostReport;
 use driftless_node::raft::{GroupId, Position, Time};
 use driftless_node::{LinkId, SnapshotChunk};
 
@@ -20,8 +20,8 @@ pub enum HostRequest {
 /// The response to a [`HostRequest`].
 #[derive(Clone, Debug)]
 pub enum HostResponse {
-    /// The members that run or have stopped. Those that are still starting are missing.
-    Members(Vec<MemberReport>),
+    /// The state of the host and its members.
+    Members(Box<HostReport>),
     /// A part of a snapshot file.
     Chunk(Box<SnapshotChunk>),
     /// The request has failed. The text continues the words "host 3".

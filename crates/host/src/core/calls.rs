@@ -3,17 +3,51 @@
 use super::HostCore;
 use crate::calls::{CallId, HostRequest, HostResponse};
 use crate::port::HostAction;
-use crate::report::MemberReport;
+use crate::report::{HostFacts, HostReport};
 use bytes::Bytes;
 use driftless_node::Frame;
 use driftless_node::codec::internal::HostFrame;
+use driftless_node::internal::SharedNode;
 use driftless_node::raft::{NodeId, Time};
 
 impl HostCore {
-    /// The reports of all members that run or have stopped.
-    pub fn reports(&self) -> Vec<MemberReport> {
+    /// The response of this host to a survey.
+    pub fn report(&self) -> HostResponse {
         let started = self.members.values().filter_map(|member| member.report(&self.shared));
-        started.chain(self.placements.failures()).collect()
+        let members = started.chain(self.placements.failures()).collect();
+        let node = self.directory_node();
+        let agreed = self
+            .members
+            .iter()
+            .map(|(group, member)| (*group, member.node().agreed_versions().machine));
+        let facts = HostFacts {
+            zones: node
+                .raft()
+                .membership()
+                .iter()
+                .filter_map(|id| Some((id, node.zone_of(id)?)))
+                .collect(),
+            machines: self.shared.settings.machines.clone(),
+            agreed: agreed.filter(|(_, version)| *version > 0).collect(),
+            problems: self.problems(),
+        };
+        HostResponse::Members(Box::new(HostReport { members, facts }))
+    }
+
+    fn problems(&self) -> Vec<String> {
+        let mut problems = Vec::from_iter((self.shared.settings.problem)());
+        let is_blocked =
+            |since: &&Time| self.shared.now.since(**since) > self.shared.election_timeout_us();
+        if let blocked @ 1.. = self.abandoned_batches.values().filter(is_blocked).count() {
+            problems.push(format!("needs a restart, because `apply` of deleted or moved groups blocks {blocked} of its threads"));
+        }
+        if self.shared.is_superseded {
+            problems.push(
+                "serves no group, because other hosts were restored or belong to another cluster"
+                    .into(),
+            );
+        }
+        problems
     }
 
     pub(super) fn send_request(&mut self, number: u64, to: NodeId, request: HostRequest) {
@@ -80,7 +114,7 @@ impl HostCore {
     fn on_request(&mut self, call: CallId, request: HostRequest) {
         let group = match request {
             HostRequest::Members => {
-                return self.shared.responses.push((call, HostResponse::Members(self.reports())));
+                return self.shared.responses.push((call, self.report()));
             }
             HostRequest::Export(group) | HostRequest::Chunk(group, ..) => group,
         };

@@ -118,6 +118,7 @@ impl HostCore {
         while let Some(link) = self.shared.links_to_close.pop() {
             self.close(link);
         }
+        self.shared.is_superseded = self.is_superseded();
         let node = self.members[&DIRECTORY].node();
         let reached =
             self.shared.connections.update(|link| node.peer_on(link), &mut self.shared.actions);

@@ -2,7 +2,7 @@
 
 use super::HostCore;
 use super::arrivals::Arrival;
-use crate::job::{JobDone, Outcome};
+use crate::job::{JobDone, MemberOutcome, Outcome};
 use driftless_node::raft::GroupId;
 
 impl HostCore {
@@ -10,6 +10,9 @@ impl HostCore {
         if let Some(group) = self.group_in(done.slot) {
             self.on_arrival(group, Arrival::Job { done, busy_us });
         } else if !matches!(done.outcome, Outcome::Erased) {
+            if !matches!(done.outcome, Outcome::Member(MemberOutcome::Files { .. })) {
+                self.abandoned_batches.remove(&done.slot);
+            }
             // The job may have written a file after its member was erased.
             self.placements.erase_files(done.slot, done.outcome, &mut self.shared);
         }

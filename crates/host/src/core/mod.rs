@@ -74,6 +74,8 @@ pub struct HostCore {
     cleaning: Cleaning,
     /// The last member that was reported to pin the log, so that the operator is warned only once.
     reported_stuck: Option<Slot>,
+    /// The erased members whose last batches still occupy threads, each with the time of the erasure.
+    abandoned_batches: BTreeMap<Slot, Time>,
 }
 
 /// How far the start of the host has come.
@@ -146,6 +148,7 @@ impl HostCore {
             tick_at: moment.now,
             cleaning: Cleaning::NotNeeded,
             reported_stuck: None,
+            abandoned_batches: BTreeMap::new(),
         };
         host.wake(DIRECTORY);
         Ok(host)

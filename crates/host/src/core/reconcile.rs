@@ -7,11 +7,15 @@
 //!
 //! Step 1 needs a majority of all hosts, and a group needs only its own. So if that step takes long, the host *resumes*
 //! the members whose data it has. It then is like a running host that is cut off from that majority.
+//!
+//! That majority may be missing because the cluster was restored from a backup. The commands that the old members
+//! acknowledged would then be lost. So a *superseded* host resumes no member, and its members refuse all requests.
 
 use super::{HostCore, RESUME_TIMEOUTS, Stage};
 use crate::directory::DIRECTORY;
 use crate::port::{HostAction, MemberEvent};
 use crate::shared::{DirectoryAnswer, DirectoryRequest, Operation, Requester};
+use driftless_node::internal::SharedNode;
 use driftless_node::raft::GroupId;
 use driftless_node::{Answer, ClientRequest, RequestToken};
 
@@ -35,6 +39,13 @@ impl HostCore {
         }
     }
 
+    /// One restored peer supersedes a starting host, until it reaches a majority of its own cluster. Afterwards, it takes a
+    /// majority of such peers. So a restored copy never stops a cluster that has its own majority.
+    pub(super) fn is_superseded(&self) -> bool {
+        let node = self.directory_node();
+        node.is_outvoted() || self.stage == Stage::Starting && node.has_met_other_bootstrap()
+    }
+
     /// Resumes the members, if it is time for that. The directory is as the host last saw it, so it names no member
     /// that the host has erased.
     pub(super) fn resume(&mut self) {
@@ -42,7 +53,7 @@ impl HostCore {
         let node = self.directory_node();
         // Only another host can tell this disk from an old copy, and it does so in its handshake. So the wait
         // begins with the first connection.
-        if node.reached().is_empty() {
+        if node.reached().is_empty() || self.shared.is_superseded {
             let wait_us = RESUME_TIMEOUTS * self.shared.election_timeout_us();
             self.resume_at = Some(self.shared.now.after(wait_us));
             return;
@@ -109,6 +120,7 @@ impl HostCore {
         match requester {
             Requester::Host if answer == Answer::ReadReady => {
                 self.stage = Stage::Current;
+                self.shared.is_superseded = self.is_superseded();
                 self.register();
             }
             // The state of the directory shows whether a registration has succeeded.
@@ -143,6 +155,7 @@ impl HostCore {
         let mut started = self.members.remove(&group);
         if let Some(member) = &mut started {
             member.on_dropped(&mut self.shared);
+            self.abandoned_batches.extend(member.applying_in().map(|slot| (slot, self.shared.now)));
         }
         self.placements.erase(group, started, &mut self.shared);
     }

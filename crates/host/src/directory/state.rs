@@ -93,6 +93,11 @@ impl GroupRecord {
         self.placed.iter().map(|placement| host_of(placement.member)).collect()
     }
 
+    /// The hosts with a member once any move is complete.
+    pub(crate) fn future_hosts(&self) -> BTreeSet<NodeId> {
+        self.moving.as_ref().map_or_else(|| self.hosts(), |moving| moving.hosts.clone())
+    }
+
     /// The hosts that should have the voters, if the group's log has this membership.
     pub(crate) fn voting_hosts(&self, membership: &Membership) -> BTreeSet<NodeId> {
         match &self.moving {

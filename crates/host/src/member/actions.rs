@@ -132,6 +132,7 @@ impl Member {
             // Its commands are quick, and must not wait for those of applications.
             self.on_applied(apply(), shared);
         } else {
+            self.is_applying = true;
             shared.actions.push(HostAction::Run(Job::apply(self.slot, apply)));
         }
     }

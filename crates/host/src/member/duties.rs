@@ -3,8 +3,9 @@
 use super::next_duty::{Duty, LeaderView, next_duty};
 use crate::directory::Command;
 use crate::shared::{OWN_TOKENS, Operation, Requester, Shared};
-use driftless_node::raft::{GroupId, Role, Time};
-use driftless_node::{Answer, ClientRequest, Node, RequestToken};
+use driftless_node::internal::SharedNode;
+use driftless_node::raft::{Change, GroupId, Role, Time};
+use driftless_node::{Action, Answer, ClientRequest, Node, RequestToken};
 
 /// The token of the changes of members that a move needs.
 pub(super) const CHANGE_TOKEN: RequestToken = RequestToken(OWN_TOKENS);
@@ -69,7 +70,12 @@ impl Duties {
     }
 
     /// Begins the next duty, if a check is due.
-    pub(super) fn run(&mut self, node: &Node, shared: &mut Shared) -> Option<NodeDuty> {
+    pub(super) fn run(
+        &mut self,
+        node: &mut Node,
+        actions: &mut Vec<Action>,
+        shared: &mut Shared,
+    ) -> Option<NodeDuty> {
         let is_confirmed = self.stage == Stage::Confirmed;
         let is_due = self.deadline().is_some_and(|deadline| deadline <= shared.now);
         if !is_confirmed && !is_due {
@@ -92,6 +98,9 @@ impl Duties {
                     state.group(self.group).map_or(0, |record| record.recoveries.count)
                 });
                 self.ask(Operation::Propose(command.after_recoveries(recoveries)), shared);
+            }
+            Some(Duty::Change(change)) if !probe_promoted(node, &change.changes, actions) => {
+                self.retry_later(shared);
             }
             Some(Duty::Change(_)) if !is_confirmed => self.ask(Operation::ReadBarrier, shared),
             Some(Duty::Change(change)) => {
@@ -139,4 +148,15 @@ impl Duties {
     fn retry_later(&mut self, shared: &Shared) {
         self.stage = Stage::CheckAt(shared.now.after(shared.heartbeat_interval_us()));
     }
+}
+
+/// Whether all learners that `changes` promote have shown that they work. The others are asked.
+fn probe_promoted(leader: &mut Node, changes: &[Change], actions: &mut Vec<Action>) -> bool {
+    let mut all_work = true;
+    for change in changes {
+        if let Change::Promote(learner) = *change {
+            all_work &= leader.probe_learner(learner, actions);
+        }
+    }
+    all_work
 }

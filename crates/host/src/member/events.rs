@@ -43,6 +43,7 @@ impl Member {
 
     fn on_request(&mut self, request: ClientRequest, shared: &mut Shared) {
         let refusal = match &request {
+            _ if shared.is_superseded && !self.is_directory() => Some(RequestError::NoLeader),
             ClientRequest::Propose { command, .. } if self.lacks_memory_for(command, shared) => {
                 Some(RequestError::Busy)
             }
@@ -154,6 +155,7 @@ impl Member {
     }
 
     pub(crate) fn on_job_failed(&mut self, why: String, shared: &mut Shared) {
+        self.is_applying = false;
         self.fail(why);
         self.advance(shared);
     }
@@ -165,6 +167,7 @@ impl Member {
             self.node.commands_applied(shared.moment());
             self.batches_since_idle = self.batches_since_idle.saturating_add(1);
         }
+        self.is_applying = false;
         self.return_machine(machine);
         self.events.push_back(event);
     }
@@ -172,7 +175,12 @@ impl Member {
     fn on_files_outcome(&mut self, outcome: FilesOutcome, busy_us: u64, shared: &mut Shared) {
         match outcome {
             FilesOutcome::Nothing => {}
-            FilesOutcome::Exported { call, done } => self.exports.on_chunk_read(call, done, shared),
+            FilesOutcome::Exported { call, done } => {
+                if let SnapshotDone::Chunk { result: Err(why), .. } = &done {
+                    self.node.replace_snapshot(why.clone(), &mut self.actions);
+                }
+                self.exports.on_chunk_read(call, done, shared);
+            }
             FilesOutcome::Imported(meta) => {
                 begin_with_snapshot(&mut self.node, shared.moment(), meta, &mut self.actions);
             }

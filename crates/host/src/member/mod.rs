@@ -58,6 +58,8 @@ pub(crate) struct Member {
 
     channels: Channels,
     jobs: Jobs,
+    /// Whether a job applies entries.
+    is_applying: bool,
     exports: Exports,
     duties: Duties,
     balancer: Balancer,
@@ -108,6 +110,7 @@ impl Member {
             actions,
             channels: Channels::new(group),
             jobs: Jobs::new(slot, machine, files.port(slot, group)),
+            is_applying: false,
             exports: Exports::default(),
             duties: Duties::new(group),
             balancer: Balancer::new(group),
@@ -180,6 +183,11 @@ impl Member {
 
     pub(crate) fn has_channel_on(&self, connection: LinkId) -> bool {
         self.channels.uses(connection)
+    }
+
+    /// The slot of the member, if a job applies its entries.
+    pub(crate) fn applying_in(&self) -> Option<Slot> {
+        self.is_applying.then_some(self.slot)
     }
 
     /// Whether a job for the snapshots runs.

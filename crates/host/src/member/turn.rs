@@ -98,7 +98,10 @@ impl Member {
     }
 
     fn do_duty(&mut self, shared: &mut Shared) {
-        match self.duties.run(&self.node, shared) {
+        if self.has_stopped() {
+            return;
+        }
+        match self.duties.run(&mut self.node, &mut self.actions, shared) {
             Some(NodeDuty::Change(change)) => self.handle(Event::Client(change), shared),
             Some(NodeDuty::ContinueAlone) if !shared.space.free().low_space => {
                 // The host refuses new channels of the dropped members.

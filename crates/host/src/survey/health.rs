@@ -1,6 +1,7 @@
 //! The verdict on all groups. A member counts as good only if its host has reported so.
 
 use super::Survey;
+use super::placement::NO_LEADER;
 use crate::directory::{DIRECTORY, GroupRecord, host_of};
 use crate::report::{Integrity, Running};
 use crate::summary::{name_groups, name_hosts, summarise};
@@ -29,6 +30,8 @@ pub struct Health {
     /// Whether the directory may lack such a majority without this host.
     is_needed_by_directory: bool,
     has_majority: bool,
+    /// The groups that the loss of one zone would stop, although a better placement exists.
+    need_one_zone: Vec<GroupId>,
 }
 
 /// The verdict on one group.
@@ -45,7 +48,8 @@ impl Health {
         self.problems.is_empty() && self.host_problems.is_empty()
     }
 
-    /// Whether the groups of this host, and the directory, have a majority of good members without it.
+    /// Whether the groups of this host, and the directory, have a majority of good members without it. A group does not
+    /// count if its member on this host has stopped already.
     pub fn may_stop(&self) -> bool {
         self.needed_by.is_empty() && !self.is_needed_by_directory
     }
@@ -64,6 +68,7 @@ impl Survey {
             needed_by: Vec::new(),
             is_needed_by_directory: directory.needs_this_host,
             has_majority: directory.is_available,
+            need_one_zone: self.groups_that_need_one_zone(),
         };
         let is_current =
             self.member(DIRECTORY, this_host).is_ok_and(|own| self.is_up_to_date(DIRECTORY, own));
@@ -76,6 +81,12 @@ impl Survey {
             health
                 .host_problems
                 .push(format!("the removal of host {} is incomplete: repeat it", host.0));
+        }
+        for (host, facts) in &self.hosts {
+            let problems = facts.iter().flat_map(|facts| &facts.problems);
+            health
+                .host_problems
+                .extend(problems.map(|problem| format!("host {} {problem}", host.0)));
         }
         for (group, record) in self.directory.groups() {
             let placed = record.placed.iter().map(|placement| placement.member).collect();
@@ -94,6 +105,20 @@ impl Survey {
             }
         }
         health
+    }
+
+    /// The first problem for which the move of `group` may wait.
+    pub fn awaited_by_move(&self, group: GroupId) -> Option<String> {
+        let record = self.directory.group(group).ok()?;
+        let hosts = &record.moving.as_ref()?.hosts;
+        let Some(leader) = self.serving_leader(group) else { return Some(NO_LEADER.into()) };
+        let mut members: Vec<NodeId> = hosts
+            .iter()
+            .filter_map(|host| Some(record.on(*host)?.member))
+            .chain(leader.leader)
+            .collect();
+        members.sort_by_key(|id| leader.log.membership().is_voter(*id));
+        members.into_iter().find_map(|id| self.check_member(group, id, Some(leader)).err())
     }
 
     /// Judges the `members` that the directory names, and those that the leader names.
@@ -123,7 +148,8 @@ impl Survey {
         let tolerated_failures = spare(&good).unwrap_or(0);
         good.retain(|id| host_of(*id) != this_host);
         let needs_this_host =
-            members.iter().any(|id| host_of(*id) == this_host) && spare(&good).is_none();
+            members.iter().any(|id| host_of(*id) == this_host && !self.has_stopped(group, *id))
+                && spare(&good).is_none();
         GroupHealth {
             problems,
             is_available: leader.is_some(),
@@ -172,6 +198,11 @@ impl Survey {
         let newest = self.running(group).map(|(_, member)| member.log.last().index.0).max();
         if let Some(survivor) = record.recoveries.survivor {
             Some(format!("it is being recovered from host {}", host_of(survivor).0))
+        } else if self.has_lost_too_many_disks(group) {
+            Some(
+                "too many of its disks were replaced: see `driftless app recover-groups`"
+                    .to_owned(),
+            )
         } else if record.imported.is_some() && newest == Some(0) {
             Some("no running member has data: import it, or delete it".to_owned())
         } else {
@@ -229,6 +260,14 @@ impl fmt::Display for Health {
         if !self.host_problems.is_empty() {
             writeln!(f, "the directory: {}", self.host_problems.join("; "))?;
         }
-        f.write_str(&summarise(&self.problems))
+        f.write_str(&summarise(&self.problems))?;
+        if !self.need_one_zone.is_empty() {
+            writeln!(
+                f,
+                "The loss of one zone would stop {}: run `driftless app rebalance`.",
+                name_groups(&self.need_one_zone)
+            )?;
+        }
+        Ok(())
     }
 }

@@ -1,21 +1,26 @@
 //! A *survey* has the reports of all hosts about their members. The decisions of an operator follow from it:
-//! `health.rs` judges the groups, and `plans.rs` drains a host and recovers groups.
+//! `health.rs` judges the groups, `placement.rs` plans their hosts, `moves.rs` executes such a plan, and `recovery.rs`
+//! recovers groups.
 //!
 //! Hosts report at different moments, so a busy follower always seems to be behind. A survey therefore has
 //! several rounds. A member is up to date once it has applied what its leader had committed in the first round.
 
 mod health;
-mod plans;
+mod moves;
+mod placement;
+mod recovery;
 #[cfg(test)]
 mod tests;
 
 pub use health::Health;
-pub use plans::{DrainPlan, RecoveryPlan};
+pub use moves::Moves;
+pub use placement::{MovePlan, NewGroups};
+pub use recovery::RecoveryPlan;
 
 use crate::calls::HostResponse;
 use crate::directory::{State, host_of};
-use crate::report::{MemberReport, MemberState, Running};
-use driftless_node::raft::{GroupId, Index, NodeId};
+use crate::report::{HostFacts, MemberReport, MemberState, Running};
+use driftless_node::raft::{GroupId, Index, NodeId, Zone};
 use std::collections::BTreeMap;
 
 /// The newest reports of all hosts.
@@ -23,8 +28,12 @@ use std::collections::BTreeMap;
 pub struct Survey {
     /// The directory, as the asking host knows it.
     directory: State,
-    /// Whether each host has reported, or else why not.
-    hosts: BTreeMap<NodeId, Result<(), String>>,
+    /// The facts about each host, or else the reason why it has not reported.
+    hosts: BTreeMap<NodeId, Result<HostFacts, String>>,
+    /// The zones that any host knows.
+    zones: BTreeMap<NodeId, Zone>,
+    /// The newest version that any member of each group has agreed on.
+    agreed: BTreeMap<GroupId, u32>,
     groups: BTreeMap<GroupId, Vec<MemberReport>>,
     /// The first commit index that a leader of each group has reported.
     targets: BTreeMap<GroupId, Index>,
@@ -38,9 +47,10 @@ impl Survey {
         self.groups.clear();
         for (host, response) in responses {
             let outcome = match response {
-                HostResponse::Members(reports) => {
-                    self.add_reports(reports);
-                    Ok(())
+                HostResponse::Members(report) => {
+                    self.add_reports(report.members);
+                    self.add_facts(host, &report.facts);
+                    Ok(report.facts)
                 }
                 HostResponse::Failed(why) => Err(why),
                 HostResponse::Chunk(_) => Err("has answered another request".into()),
@@ -79,6 +89,37 @@ impl Survey {
         }
     }
 
+    fn add_facts(&mut self, reporter: NodeId, facts: &HostFacts) {
+        for (&host, &zone) in &facts.zones {
+            if host == reporter || !self.zones.contains_key(&host) {
+                self.zones.insert(host, zone);
+            }
+        }
+        for (&group, &version) in &facts.agreed {
+            let agreed = self.agreed.entry(group).or_default();
+            *agreed = version.max(*agreed);
+        }
+    }
+
+    /// The zone of a host, unless no running host has heard from it.
+    pub fn zone_of(&self, host: NodeId) -> Option<Zone> {
+        self.zones.get(&host).copied()
+    }
+
+    /// The host that leads `group` with a majority.
+    pub fn leading_host(&self, group: GroupId) -> Option<NodeId> {
+        self.serving_leader(group)?.leader.map(host_of)
+    }
+
+    /// The directory, as the asking host knew it.
+    pub fn directory(&self) -> &State {
+        &self.directory
+    }
+
+    fn has_stopped(&self, group: GroupId, id: NodeId) -> bool {
+        matches!(self.state_of(group, id), Some(MemberState::Stopped(_)))
+    }
+
     fn has_reported(&self, host: NodeId) -> bool {
         self.hosts.get(&host).is_some_and(Result::is_ok)
     }
@@ -95,7 +136,7 @@ impl Survey {
             (_, Some(MemberState::Stopped(why))) => {
                 Err(format!("the member on host {host} does not run: {why}"))
             }
-            (Some(Ok(())), None) => Err(format!("host {host} has not started its member yet")),
+            (Some(Ok(_)), None) => Err(format!("host {host} has not started its member yet")),
             (Some(Err(why)), None) => Err(format!("host {host} {why}")),
             (None, None) => Err(format!("host {host} is unknown")),
         }

@@ -1,14 +1,22 @@
 //! Verdicts on generated clusters, compared with a count of the members that were left good.
 
+mod placement;
+
 use super::Survey;
 use crate::calls::HostResponse;
 use crate::directory::{Command, DIRECTORY, State};
 use crate::random::Random;
-use crate::report::{Integrity, LogFacts, MemberReport, MemberState, Running};
+use crate::report::{
+    HostFacts, HostReport, Integrity, LogFacts, MemberReport, MemberState, Running,
+};
 use driftless_node::raft::{GroupId, Index, Membership, NodeId, Position, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
 const LEADER: NodeId = NodeId(1);
+
+fn response_of(members: Vec<MemberReport>) -> HostResponse {
+    HostResponse::Members(Box::new(HostReport { members, facts: HostFacts::default() }))
+}
 
 /// The report of a member, which has one of several faults unless it `is_good`.
 fn report(
@@ -72,9 +80,8 @@ fn only_members_that_are_reported_as_good_count() {
             tolerated_failures = tolerated_failures.min(good.saturating_sub(voters.len() / 2 + 1));
         }
         let respond = |host: &NodeId| {
-            let response = reports
-                .remove(host)
-                .map_or(HostResponse::Failed("is down".into()), HostResponse::Members);
+            let response =
+                reports.remove(host).map_or(HostResponse::Failed("is down".into()), response_of);
             (*host, HostResponse::decode(response.encode()).unwrap())
         };
         let mut survey = Survey::default();
@@ -102,7 +109,16 @@ fn a_refused_recovery_names_the_data_of_a_leader_that_has_stored_its_removal() {
     let mut directory = State::default();
     directory.apply(Command::Create(group, voters)).unwrap();
     let mut survey = Survey::default();
-    survey.add_round(directory, vec![(LEADER, HostResponse::Members(vec![leader]))]);
+    survey.add_round(directory, vec![(LEADER, response_of(vec![leader]))]);
     let why = survey.plan_recoveries(None).remove(&group).unwrap().unwrap_err();
     assert!(why.starts_with("the member on host 1 has data"), "{why}");
+}
+
+#[test]
+fn a_report_of_an_earlier_release_has_no_facts() {
+    let member = report(DIRECTORY, LEADER, &[LEADER].into(), true, &mut Random::new(0)).unwrap();
+    let encoded = response_of(vec![member]).encode();
+    // Four empty lists.
+    let released = encoded.slice(..encoded.len() - 16);
+    assert_eq!(HostResponse::decode(released).unwrap().encode(), encoded);
 }

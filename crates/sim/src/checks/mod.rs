@@ -15,6 +15,7 @@ use crate::engine::clock::WorldTime;
 use crate::engine::event::{Phase, SimEvent};
 use crate::observer::EventKind;
 use crate::operator::group_recovery::GroupRecovery;
+use crate::operator::procedures::Procedure;
 use crate::property::{Breach, ensure};
 use crate::report::Situation;
 use crate::stall::Stall;
@@ -44,8 +45,10 @@ pub(crate) struct FinalChecks {
     /// When the last groups were created.
     created_at: WorldTime,
     idle_stage: IdleStage,
-    /// When the checks of idle groups began. They cut a host off, so they get their own time to recover.
-    idle_since: WorldTime,
+    /// When the operator's procedure or the checks of idle groups began. They restart hosts or cut them off, so each gets its
+    /// own time to recover.
+    disturbed_at: WorldTime,
+    procedure: Option<Procedure>,
     /// Whether a hosted group was picked to lose its majority.
     has_lost_majority: bool,
     recovery: Option<GroupRecovery>,
@@ -63,14 +66,15 @@ impl FinalChecks {
             Phase::FinalChange if system.cluster.has_hosts() => {
                 check_new_groups(system, self.created_at)?.and_then(|()| self.advance(system))
             }
-            _ => self.advance(system),
+            _ => self.advance_procedure(system)?.and_then(|()| self.advance(system)),
         };
         if system.cluster.phase == Phase::Ended {
             return Ok(());
         }
         let recovering_us = system.cluster.now - system.cluster.faults_ended_at;
         ensure!(
-            recovering_us.min(system.cluster.now - self.idle_since) < system.cluster.plan.settle_us,
+            recovering_us.min(system.cluster.now - self.disturbed_at)
+                < system.cluster.plan.settle_us,
             Liveness,
             "{}\n  The last fault ended {} s ago.{}",
             condition.err().unwrap_or_else(|| Stall::Run.because("its last checks take too long.")),
@@ -79,6 +83,23 @@ impl FinalChecks {
         );
         system.cluster.after(CONVERGENCE_CHECK_US, SimEvent::CheckConvergence);
         Ok(())
+    }
+
+    /// Whether the operator's procedure has ended, if it has begun.
+    fn advance_procedure<M: StateMachine>(
+        &mut self,
+        system: &mut System<'_, M, impl Workload<M>>,
+    ) -> Result<Condition, Breach> {
+        let Some(procedure) = &mut self.procedure else { return Ok(Ok(())) };
+        let Some(step) = procedure.current_step() else { return Ok(Ok(())) };
+        let agreement = converged(system);
+        procedure.advance(
+            &mut system.cluster,
+            &mut system.clients,
+            &mut system.operator,
+            agreement.is_ok(),
+        )?;
+        Ok(agreement.and(Err(Stall::Procedure.because(format!("it waits for {step}.")))))
     }
 
     /// Takes the next step, if the cluster has converged.
@@ -94,10 +115,14 @@ impl FinalChecks {
         converged(system)?;
         let System { cluster, clients, operator } = system;
         match cluster.phase {
-            Phase::Converging if cluster.has_hosts() && !self.has_lost_majority => {
+            Phase::Converging if cluster.has_hosts() && self.procedure.is_none() => {
                 require(operator.backups.finish(cluster), Stall::Backup, || {
                     "it does not end.".into()
                 })?;
+                self.disturbed_at = cluster.now;
+                self.procedure = Some(Procedure::draw(cluster, operator));
+            }
+            Phase::Converging if cluster.has_hosts() && !self.has_lost_majority => {
                 self.has_lost_majority = true;
                 self.recovery = GroupRecovery::begin(cluster, operator);
             }
@@ -125,7 +150,7 @@ impl FinalChecks {
                 }
             }
             _ if self.final_request_targets.is_empty() => {
-                self.idle_since = cluster.now;
+                self.disturbed_at = cluster.now;
                 cluster.phase = if cluster.has_hosts() { Phase::IdleGroups } else { Phase::Ended };
             }
             _ => {

@@ -85,6 +85,8 @@ pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) hosted: HostedGroups,
     /// The hosted groups whose deletion the operator has requested.
     pub(crate) doomed_groups: BTreeSet<GroupId>,
+    /// The hosts that start with the newer version of the application.
+    pub(crate) upgraded_hosts: BTreeSet<NodeId>,
     pub(crate) report: RunReport,
     pub(crate) trace: Trace<'a>,
     /// The time between two comparisons of the members' states, if they compare them.
@@ -149,6 +151,7 @@ impl<'a, M: StateMachine> Cluster<'a, M> {
             host_settings,
             hosted: HostedGroups::default(),
             doomed_groups: BTreeSet::new(),
+            upgraded_hosts: BTreeSet::new(),
             invariants: InvariantChecker::new(plan.zones),
             report: RunReport::of_one_world(),
             trace: Trace::default(),

@@ -20,7 +20,7 @@ use driftless_node::raft::{Config, LogTerms, Membership, NodeId, Promotion};
 use driftless_node::{StartError, StartMode};
 use std::io;
 
-const CLUSTER_ID: u64 = 0x0064_7269_6674;
+pub(crate) const CLUSTER_ID: u64 = 0x0064_7269_6674;
 
 /// A start in progress.
 pub(super) struct Start {

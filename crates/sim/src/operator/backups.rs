@@ -7,6 +7,7 @@ use crate::cluster::Cluster;
 use crate::cluster::member::SimMember;
 use crate::engine::event::{HostWork, Phase, SimEvent};
 use crate::engine::network::Process;
+use crate::operator::rehearsals::{rehearse_recovery, rehearse_restore};
 use crate::operator::restores::{Promised, check_restore};
 use crate::property::{Breach, Check, Property, ensure};
 use crate::report::HostSituation;
@@ -19,8 +20,8 @@ use driftless_host::internal::{
 use driftless_node::StartMode;
 use driftless_node::log::{Log, Opened, Options};
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{GroupId, Time};
-use std::collections::BTreeMap;
+use driftless_node::raft::{GroupId, NodeId, Time};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 #[derive(Default)]
@@ -46,8 +47,8 @@ struct Current {
     host: Process,
     backup: Backup,
     file: Vec<u8>,
-    /// The group of each open request.
-    requests: BTreeMap<u64, GroupId>,
+    /// The group and the host of each open request.
+    requests: BTreeMap<u64, (GroupId, NodeId)>,
     promised: Promised,
 }
 
@@ -79,19 +80,26 @@ impl Backups {
             let pause_us = 100_000 + cluster.random.below(cluster.plan.active_us / 2);
             cluster.after(pause_us, SimEvent::BackUp);
             recover_some_disks(cluster, workloads)?;
+            if cluster.random.chance(1, 4) {
+                rehearse_recovery(cluster)?;
+            }
         } else {
             return Ok(());
         }
 
+        if let Some(current) =
+            self.current.take().filter(|current| cluster.is_running(current.host))
+        {
+            // It may have to pass over a silent host.
+            return self.advance(cluster, workloads, current);
+        }
         // A backup wakes all groups and gives them snapshots, so half of the seeds have none.
-        let is_busy = self.current.as_ref().is_some_and(|current| cluster.is_running(current.host));
         let serving: Vec<Process> = cluster
             .hosts()
             .filter(|(_, host)| host.is_serving)
             .map(|(process, _)| process)
             .collect();
-        let Some(&host) =
-            cluster.random.pick(&serving).filter(|_| !is_busy && cluster.plan.seed % 4 < 2)
+        let Some(&host) = cluster.random.pick(&serving).filter(|_| cluster.plan.seed % 4 < 2)
         else {
             return Ok(());
         };
@@ -103,7 +111,7 @@ impl Backups {
             .groups()
             .map(|(group, _)| (group, cluster.checker(group).applied_commands().len()))
             .collect();
-        let backup = Backup::new(&directory, host.member, cluster.random.draw());
+        let backup = Backup::new(&directory, host.member, cluster.random.draw(), &BTreeSet::new());
         cluster.log(|| format!("host {} begins a backup", host.member));
         self.advance(
             cluster,
@@ -119,7 +127,7 @@ impl Backups {
         number: u64,
         response: HostResponse,
     ) -> Check {
-        let Some(group) =
+        let Some((group, from)) =
             self.current.as_mut().and_then(|current| current.requests.remove(&number))
         else {
             return Ok(());
@@ -131,7 +139,7 @@ impl Backups {
         if matches!(response, HostResponse::Failed(_)) {
             cluster.count_on_hosts(HostSituation::BackupFailedOver);
         }
-        current.backup.on_response(group, response);
+        current.backup.on_response(group, from, response);
         self.advance(cluster, workloads, current)
     }
 
@@ -166,13 +174,14 @@ impl Backups {
         if current.backup.is_complete() {
             if self.must_succeed() {
                 self.last_round = LastRound::Done;
+                rehearse_restore(cluster, current.file.clone())?;
             }
             cluster.count_on_hosts(HostSituation::BackupRestored);
             return check_restore(cluster, workloads, current.file, &current.promised);
         }
         for BackupRequest { group, to, request, after_us } in requests {
             self.last_request += 1;
-            current.requests.insert(self.last_request, group);
+            current.requests.insert(self.last_request, (group, to));
             let event = Box::new(HostEvent::Request(self.last_request, to, request));
             cluster.after(after_us, SimEvent::host(current.host, HostWork::Operator(event)));
         }
@@ -235,6 +244,11 @@ fn recover_all_disks<M: StateMachine>(
             group.0,
             survivor.map_or_else(|| "is lost".to_owned(), ToString::to_string)
         );
+    }
+    if cluster.plan.seed % 4 == 2 {
+        let mut file = Vec::new();
+        salvage.write(cluster.random.draw(), &mut file).map_err(recovery_failed)?;
+        rehearse_restore(cluster, file)?;
     }
     check_salvage(cluster, workloads, &salvage)
 }

@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::engine::event::OperatorEvent;
 use crate::operator::Operator;
 use crate::operator::joining::complete_join;
+use crate::operator::procedures::hosts_that_may_stop;
 use crate::property::Breach;
 use driftless_node::machine::StateMachine;
 
@@ -18,7 +19,12 @@ impl Operator {
             OperatorEvent::Readmit(id) => self.readmit(cluster, id),
             OperatorEvent::AddMissingVoters => self.add_missing_voters(cluster),
             OperatorEvent::AnnounceAddress(id) => self.announce_address(cluster, id),
-            OperatorEvent::ChangeGroups => self.change_groups(cluster),
+            OperatorEvent::ChangeGroups => {
+                if cluster.random.chance(1, 4) {
+                    hosts_that_may_stop(cluster)?;
+                }
+                self.change_groups(cluster);
+            }
             OperatorEvent::JoinRecordRemoved(process) => complete_join(cluster, process),
         }
         Ok(())

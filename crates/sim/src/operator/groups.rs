@@ -5,13 +5,15 @@ use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{FaultEnd, OperatorEvent, Phase};
 use crate::engine::network::Replica;
+use crate::operator::planned_moves::PlannedMoves;
+use crate::operator::promotions::Promotions;
 use crate::operator::{Operator, OperatorAction};
 use crate::plan::RequestedChange;
 use crate::property::{Check, ensure};
 use crate::random::Random;
 use crate::report::HostSituation;
 use bytes::Bytes;
-use driftless_host::internal::{Command, Reply, host_of};
+use driftless_host::internal::{Command, NewGroups, Reply, host_of};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, GroupId, NodeId};
 use driftless_node::{ClientRequest, MemberChange};
@@ -28,6 +30,7 @@ pub(crate) struct KnownGroups {
     deleted_at: BTreeMap<GroupId, WorldTime>,
     /// The target of each group's only move. `None` after any other change, which may have overlapped.
     pub(super) moves: BTreeMap<GroupId, Option<BTreeSet<NodeId>>>,
+    pub(crate) promotions: Promotions,
     next_id: u64,
 }
 
@@ -99,6 +102,9 @@ impl Operator {
         let mut random = cluster.random.split();
         let pause_us_max = if lacks_groups { 1_000_000 / settings.groups } else { 600_000 };
         cluster.after(random.below(pause_us_max), OperatorEvent::ChangeGroups);
+        if !lacks_groups {
+            self.drain_or_rebalance(cluster);
+        }
         match (random.below(8), self.groups.pick(&mut random)) {
             // A second creation must change nothing, also after a deletion.
             (0, _) => {
@@ -118,8 +124,34 @@ impl Operator {
         }
     }
 
+    /// Continues the current plan. Now and then, another plan interrupts it.
+    fn drain_or_rebalance(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+        if cluster.random.chance(1, 16) {
+            let survey = cluster.survey();
+            let plan = if cluster.random.chance(1, 2) {
+                survey.plan_drain(pick_host(cluster))
+            } else {
+                survey.plan_rebalance()
+            };
+            self.planned_moves = Some(PlannedMoves::new(cluster, &plan, &survey));
+        }
+        if let Some(mut moves) = self.planned_moves.take()
+            && moves.advance(cluster, self).is_none()
+        {
+            self.planned_moves = Some(moves);
+        }
+    }
+
     pub(crate) fn create_group(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
-        let command = Command::Create(GroupId(self.groups.next_id), pick_hosts(cluster));
+        let group = GroupId(self.groups.next_id);
+        let mut hosts = pick_hosts(cluster);
+        if cluster.random.chance(1, 4)
+            && let Ok(chosen) = NewGroups::new(cluster.survey()).place(group, hosts.len())
+        {
+            cluster.count_on_hosts(HostSituation::GroupPlaced);
+            hosts = chosen;
+        }
+        let command = Command::Create(group, hosts);
         if self.change_directory(cluster, command) {
             self.groups.next_id += 1;
         }
@@ -193,6 +225,7 @@ impl Operator {
         };
         cluster.log(|| format!("the change of group {} is {change:?}", receiver.group.0));
         self.groups.moves.insert(receiver.group, None);
+        self.groups.promotions.unchecked.insert(receiver.group);
         let contacts = BTreeMap::from([(id, cluster.members[&id].address.to_string())]);
         let change = MemberChange { contacts, ..change.into() };
         self.submit(cluster, receiver, OperatorAction::InHostedGroup, false, |token, deadline| {

@@ -7,9 +7,13 @@ mod events;
 pub(crate) mod group_recovery;
 mod groups;
 pub(crate) mod joining;
+mod planned_moves;
 mod probes;
+pub(crate) mod procedures;
+mod promotions;
 mod quorum_loss;
 mod readmission;
+mod rehearsals;
 mod requests;
 mod restores;
 
@@ -19,6 +23,7 @@ use crate::engine::clock::WorldTime;
 use crate::engine::network::{PeerAddress, Replica};
 use crate::operator::backups::Backups;
 use crate::operator::groups::KnownGroups;
+use crate::operator::planned_moves::PlannedMoves;
 use crate::operator::probes::Probe;
 use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
@@ -45,6 +50,8 @@ pub(crate) struct Operator {
     quorum_loss: QuorumLoss,
     pub(crate) groups: KnownGroups,
     pub(crate) backups: Backups,
+    /// The drain or the rebalancing that runs beside the faults.
+    planned_moves: Option<PlannedMoves>,
 }
 
 /// A request of the operator.
@@ -119,6 +126,7 @@ impl Operator {
             quorum_loss: QuorumLoss::default(),
             groups: KnownGroups::default(),
             backups: Backups::default(),
+            planned_moves: None,
         }
     }
 

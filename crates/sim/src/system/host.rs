@@ -9,7 +9,7 @@ use crate::report::HostSituation;
 use crate::system::{APPLY_RETRY_US, System};
 use crate::workload::Workload;
 use driftless_host::internal::{
-    DIRECTORY, HostAction, HostEvent, Job, JobDone, JobKind, LogReport, MemberEvent,
+    DIRECTORY, HostAction, HostEvent, Job, JobDone, JobKind, LogReport, MemberEvent, host_of,
 };
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
@@ -105,7 +105,8 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
         }
         for group in end.worked {
             let replica = Replica { process, group };
-            if self.cluster.node(replica).is_some() {
+            if let Some(node) = self.cluster.node(replica) {
+                self.operator.groups.promotions.check_step(group, node)?;
                 self.check_step(replica).map_err(|breach| breach.in_group(group))?;
             }
         }
@@ -188,6 +189,15 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
         self.cluster.log(|| text.clone());
         match reason {
             StopReason::Removed => {}
+            StopReason::OlderProgram { .. } if !self.cluster.host(replica.process).is_upgraded => {
+                self.cluster.count_on_hosts(HostSituation::OldLearnerStopped);
+                let is_here = |id| host_of(id) == replica.process.member;
+                let votes = self
+                    .cluster
+                    .leader_of(replica.group)
+                    .is_some_and(|leader| leader.raft().membership().every_voter().any(is_here));
+                ensure!(!votes, ChangeIsDone, "a move has promoted a member, and now {text}");
+            }
             StopReason::MachineFailed { why, .. } if why == INJECTED_FAILURE => {
                 self.cluster.count_on_hosts(HostSituation::MachineFailed);
             }

@@ -15,6 +15,7 @@ use super::inbox::{HostInbox, MemberInbox};
 use super::member::{EndSender, RunningMember};
 use super::view::View;
 use super::workers::Workers;
+use crate::admin::marks;
 use crate::clock::Clock;
 use crate::consensus::deadline_timer::DeadlineTimer;
 use crate::consensus::report_logger::{ReportLogger, log_pause};
@@ -123,7 +124,9 @@ impl HostConsensus {
             dialler,
             links: BTreeMap::new(),
             answers: Answers::default(),
-            report_logger: ReportLogger::default(),
+            report_logger: ReportLogger::new(Some(Box::new(|report, _| {
+                marks::hint_for_host(report)
+            }))),
             summary: Summary::default(),
             calls: HashMap::new(),
             last_call: 0,

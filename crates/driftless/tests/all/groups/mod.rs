@@ -7,6 +7,7 @@ mod lifecycle;
 mod neighbours;
 mod operating;
 mod outages;
+mod placement;
 mod recovery;
 mod released;
 

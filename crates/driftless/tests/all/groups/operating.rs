@@ -9,11 +9,11 @@ use driftless::{
 use driftless_harness::{TIMEOUT, eventually_async};
 use std::time::Duration;
 
-fn groups<const VERSION: u32>(_: NodeId) -> Groups {
+pub(super) fn groups<const VERSION: u32>(_: NodeId) -> Groups {
     Groups::new().typed(.., |_| Typed::<Counter<VERSION>>::with_queries())
 }
 
-fn host(hosts: &LocalHosts, id: u64) -> Host {
+pub(super) fn host(hosts: &LocalHosts, id: u64) -> Host {
     hosts.host(NodeId(id)).with_timeout(TIMEOUT)
 }
 

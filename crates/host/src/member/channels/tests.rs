@@ -30,6 +30,8 @@ impl Fixture {
         let settings = Settings {
             options,
             factory: Arc::new(|_, _| None),
+            machines: Vec::new(),
+            problem: Arc::new(|| None),
             client_address: String::new(),
             adds_itself: false,
             waking_max: 1,

@@ -35,7 +35,8 @@ impl<M: StateMachine> Cluster<'_, M> {
         if let Some(group) = host.core.group_in(job.slot)
             && host.core.node(group).is_none()
         {
-            let machine = SharedMachine::new(workloads.of(group).machine(process.member));
+            let machine =
+                SharedMachine::new(workloads.of(group).machine(process.member), host.is_upgraded);
             *host.next_machine.lock().expect("the factory does not panic") = Some(machine);
         }
         let done = job.run();

@@ -25,6 +25,8 @@ pub(crate) struct Inspected<M> {
     pub(crate) machine: M,
     /// Whether it reports a failure after its next batch.
     pub(crate) fails: bool,
+    /// An upgraded program has one more version, which behaves like the one before it.
+    is_upgraded: bool,
     /// The batch that was applied last, until it is checked.
     pub(super) unchecked: Option<AppliedBatch>,
 }
@@ -37,8 +39,13 @@ pub(super) struct AppliedBatch {
 }
 
 impl<M> SharedMachine<M> {
-    pub(super) fn new(machine: M) -> Self {
-        Self(Arc::new(Mutex::new(Inspected { machine, fails: false, unchecked: None })))
+    pub(super) fn new(machine: M, is_upgraded: bool) -> Self {
+        Self(Arc::new(Mutex::new(Inspected {
+            machine,
+            fails: false,
+            is_upgraded,
+            unchecked: None,
+        })))
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Inspected<M>> {
@@ -95,11 +102,13 @@ impl<M: StateMachine> StateMachine for SharedMachine<M> {
     }
 
     fn newest_version(&self) -> u32 {
-        self.lock().machine.newest_version()
+        let inspected = self.lock();
+        inspected.machine.newest_version() + u32::from(inspected.is_upgraded)
     }
 
     fn use_version(&mut self, version: u32) {
-        self.lock().machine.use_version(version);
+        let machine = &mut self.lock().machine;
+        machine.use_version(version.min(machine.newest_version()));
     }
 
     fn time_since(&self) -> Option<u32> {

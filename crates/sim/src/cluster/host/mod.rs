@@ -21,6 +21,8 @@ pub(crate) struct SimHost<M: StateMachine> {
     pub(crate) started_at: WorldTime,
     /// Whether it has begun to start or resume its members.
     pub(crate) is_serving: bool,
+    /// Whether it runs the newer version of the application.
+    pub(crate) is_upgraded: bool,
     /// The members of hosted groups that have started, and have not stopped.
     pub(crate) members: BTreeMap<GroupId, HostedMember<M>>,
     /// The tasks of the log's current batch.

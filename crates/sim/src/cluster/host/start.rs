@@ -7,6 +7,7 @@ use crate::cluster::running::{Program, Running};
 use crate::cluster::start::{Start, StartFailure};
 use crate::engine::network::Replica;
 use crate::plan::scenario::HostSettings;
+use crate::plan::zone;
 use crate::property::{Breach, Check};
 use driftless_host::internal::{Files, HostCore, LogPort, Settings, erased};
 use driftless_node::log::OpenError;
@@ -29,6 +30,8 @@ impl<M: StateMachine> Cluster<'_, M> {
         let mut opened = self.open_log(id, files.for_log())?;
         let mut options = self.recover(start, &mut opened)?;
         options.compare_every_us = COMPARE_EVERY_US;
+        // These zones guide only the placement.
+        options.raft.zone = zone(id, 3);
         match self.hosted.check_recovered(id, &opened.groups) {
             Err(Breach(_, why)) if self.members[&id].is_damaged() => {
                 return Err(StartFailure::NeedsDisk(why));
@@ -42,6 +45,8 @@ impl<M: StateMachine> Cluster<'_, M> {
         let settings = Settings {
             options,
             factory: Arc::new(move |_, _| prepared.lock().ok()?.take().map(erased)),
+            machines: Vec::new(),
+            problem: Arc::new(|| None),
             client_address: id.0.to_string(),
             adds_itself: self.members[&id].join.is_some(),
             waking_max: host_settings.waking_max,
@@ -58,6 +63,7 @@ impl<M: StateMachine> Cluster<'_, M> {
             log,
             started_at: now,
             is_serving: false,
+            is_upgraded: self.upgraded_hosts.contains(&id),
             members: BTreeMap::new(),
             log_tasks: Vec::new(),
             log_began_at: 0,

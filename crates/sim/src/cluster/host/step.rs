@@ -5,9 +5,7 @@ use crate::cluster::running::Running;
 use crate::engine::clock::wall_clock;
 use crate::engine::network::{Process, Replica};
 use crate::property::Breach;
-use driftless_host::internal::{
-    GroupRecord, HostAction, HostEvent, HostResponse, State, Survey, host_of,
-};
+use driftless_host::internal::{GroupRecord, HostAction, HostEvent, State, Survey, host_of};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeMap;
@@ -49,9 +47,8 @@ impl<M: StateMachine> Cluster<'_, M> {
     pub(crate) fn survey(&self) -> Survey {
         let mut survey = Survey::default();
         if let Some((_, first)) = self.hosts().next() {
-            let reports = self.hosts().map(|(process, host)| {
-                (process.member, HostResponse::Members(host.core.reports()))
-            });
+            let added = self.hosts().filter(|(process, _)| self.committed.contains(process.member));
+            let reports = added.map(|(process, host)| (process.member, host.core.report()));
             survey.add_round(first.core.directory().read(State::clone), reports.collect());
         }
         survey

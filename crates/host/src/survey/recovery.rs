@@ -1,4 +1,4 @@
-//! The changes that drain a host, and those that recover groups without a majority.
+//! The changes that recover groups without a majority.
 
 use super::Survey;
 use crate::directory::{Command, GroupRecord, host_of};
@@ -8,15 +8,6 @@ use crate::summary::name_hosts;
 use crate::survivor::Survivor;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The moves after which a host has no members.
-#[derive(Debug, Default)]
-pub struct DrainPlan {
-    /// The new hosts of each group.
-    pub moves: BTreeMap<GroupId, BTreeSet<NodeId>>,
-    /// The groups that cannot move now, with the reason.
-    pub obstacles: BTreeMap<GroupId, String>,
-}
 
 /// The recovery of one group in a cluster that still has a majority of its hosts.
 #[derive(Debug)]
@@ -32,29 +23,6 @@ pub struct RecoveryPlan {
 }
 
 impl Survey {
-    /// Replaces `host` in each of its groups. A group keeps the number of its voters.
-    pub fn plan_drain(&self, host: NodeId) -> DrainPlan {
-        let mut spread = self.spread();
-        let mut plan = DrainPlan::default();
-        for (group, record) in
-            self.directory.groups().filter(|(_, record)| record.on(host).is_some())
-        {
-            let Some(leader) = self.serving_leader(group) else {
-                plan.obstacles.insert(group, "no leader with a majority is known".into());
-                continue;
-            };
-            let before = record.voting_hosts(leader.log.membership());
-            let after = spread.replace(&before, &[host]);
-            if after.len() == before.len() {
-                plan.moves.insert(group, after);
-            } else {
-                plan.obstacles
-                    .insert(group, "too few other hosts are connected: add a host".into());
-            }
-        }
-        plan
-    }
-
     /// For each group whose running members are no majority: its recovery, or the reason why there is none.
     ///
     /// A stopped member may run again after a restart of its host. So it counts as lost only in a group that the operator has `named`.
@@ -98,7 +66,8 @@ impl Survey {
         is_named: bool,
     ) -> Result<(), String> {
         if let Some(survivor) = record.recoveries.survivor {
-            return Err(format!("an earlier recovery waits for host {}", host_of(survivor).0));
+            let why = format!("an earlier recovery waits for host {}", host_of(survivor).0);
+            return Err(with_old_copies(why, record));
         }
         for id in record.placed.iter().map(|placement| placement.member) {
             let problem = match self.state_of(group, id) {
@@ -135,7 +104,10 @@ impl Survey {
                 _ => excluded.push(host_of(id)),
             }
         }
-        let no_data = || format!("no running member on {} has data", name_hosts(&record.hosts()));
+        let no_data = || {
+            let why = format!("no running member on {} has data", name_hosts(&record.hosts()));
+            with_old_copies(why, record)
+        };
         // A member that continued from a log with its own removal would apply that entry, and stop.
         let is_member = |id| logs[&id].membership().contains(id);
         let Some(survivor) = Survivor::among(&logs, is_member) else {
@@ -151,18 +123,36 @@ impl Survey {
             return Err(format!("the disk of host {} is nearly full", host_of(survivor.member).0));
         }
         let before = record.voting_hosts(logs[&survivor.member].membership());
-        let hosts = spread.replace(&before, &excluded);
+        // All hosts but the survivor's get new members.
+        let accepts = |host| !excluded.contains(&host) && self.accepts(host, group);
+        let kept = before.iter().copied().filter(|host| accepts(*host)).collect();
+        let hosts = spread.choose(kept, before.len(), accepts);
         let command = Command::Recover(group, survivor.member, hosts.clone())
             .after_recoveries(record.recoveries.count);
         Ok(RecoveryPlan { survivor, has_fewer_voters: hosts.len() < before.len(), hosts, command })
     }
 
-    fn spread(&self) -> Spread {
-        let available = self
-            .hosts
-            .keys()
-            .copied()
-            .filter(|host| self.has_reported(*host) && !self.directory.is_retired(*host));
-        Spread::new(available, self.directory.groups().flat_map(|(_, record)| record.hosts()))
+    /// Whether the members of `group` that wait for their re-admission leave no majority that could grant it.
+    pub fn has_lost_too_many_disks(&self, group: GroupId) -> bool {
+        let lost = self
+            .running(group)
+            .filter(|(_, member)| member.log.integrity == Integrity::NewDisk)
+            .count();
+        lost > 0
+            && self.leader(group).is_none()
+            && self.directory.group(group).is_ok_and(|record| 2 * lost >= record.placed.len())
     }
+}
+
+/// Adds the hosts on which an earlier recovery has set members aside, because their data may be the last copy.
+fn with_old_copies(why: String, record: &GroupRecord) -> String {
+    let hosts: BTreeSet<NodeId> =
+        record.recoveries.set_aside.iter().map(|old| host_of(old.member)).collect();
+    if hosts.is_empty() {
+        return why;
+    }
+    format!(
+        "{why}; DO NOT DELETE it, because data from before its last recovery may remain on {}: stop such a host, and read its data with recover-hosts",
+        name_hosts(&hosts)
+    )
 }

@@ -1,0 +1,306 @@
+//! The hosts of a rehearsal: unmodified `HostCore`s with the default options, whose links and disks take no time.
+
+use crate::property::{Breach, Check, Property};
+use crate::random::Random;
+use crate::stall::Stall;
+use bytes::Bytes;
+use driftless_host::internal::{
+    Command, DIRECTORY, Files, HostAction, HostCore, HostEvent, LogPort, LogTask, MemberEvent,
+    Settings, Survey, erased,
+};
+use driftless_node::internal::MemberOptions;
+use driftless_node::log::memory::MemoryDisk;
+use driftless_node::log::{Log, Options};
+use driftless_node::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
+use driftless_node::raft::{GroupId, LogTerms, Moment, NodeId, Time};
+use driftless_node::{ClientRequest, LinkId, RequestToken};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+use std::io::{Cursor, Read};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+/// How often hosts dial again, and conditions are checked.
+const POLL_US: u64 = 500_000;
+const POLLS_MAX: u64 = 200;
+
+pub(super) struct SpareHosts {
+    hosts: BTreeMap<NodeId, SpareHost>,
+    /// The dialling and the accepting end of each open link.
+    links: BTreeMap<LinkId, [NodeId; 2]>,
+    /// The last number of a link or a request.
+    last_number: u64,
+    now: Time,
+    log_options: Options,
+    random: Random,
+}
+
+struct SpareHost {
+    core: HostCore,
+    log: LogPort,
+    log_tasks: Vec<LogTask>,
+    disk: MemoryDisk,
+    events: Vec<HostEvent>,
+    dialled: BTreeSet<NodeId>,
+    machines: BTreeMap<GroupId, Opaque>,
+}
+
+impl SpareHosts {
+    pub(super) fn new(log_options: Options, random: Random) -> Self {
+        Self {
+            hosts: BTreeMap::new(),
+            links: BTreeMap::new(),
+            last_number: 0,
+            now: Time(0),
+            log_options,
+            random,
+        }
+    }
+
+    pub(super) fn start(&mut self, id: NodeId, disk: MemoryDisk) -> Check {
+        let files = Files::open(disk.clone()).map_err(failed)?;
+        let (log, stored) = LogPort::new(
+            Log::open(files.for_log(), None, self.log_options.clone()).map_err(failed)?,
+        );
+        let settings = Settings {
+            options: MemberOptions::new(id),
+            factory: Arc::new(|_, _| Some(erased(Opaque::default()))),
+            machines: Vec::new(),
+            problem: Arc::new(|| None),
+            client_address: String::new(),
+            adds_itself: false,
+            waking_max: 256,
+            busy_groups_min: 32,
+            throttle: Arc::new(|frozen| frozen),
+        };
+        let moment = Moment { now: self.now, random: self.random.draw() };
+        let core = HostCore::new(settings, files, stored, moment).map_err(failed)?;
+        let host = SpareHost {
+            core,
+            log,
+            log_tasks: Vec::new(),
+            disk,
+            events: Vec::new(),
+            dialled: BTreeSet::new(),
+            machines: BTreeMap::new(),
+        };
+        self.hosts.insert(id, host);
+        self.flush(id)
+    }
+
+    /// Ends a host, and returns its disk.
+    pub(super) fn cut_power(&mut self, id: NodeId) -> MemoryDisk {
+        for (link, ends) in self.links.clone() {
+            if ends.contains(&id) {
+                self.close(link);
+            }
+        }
+        let disk = self.hosts.remove(&id).expect("the host runs").disk.fork();
+        disk.crash(self.random.draw());
+        disk
+    }
+
+    pub(super) fn send(&mut self, id: NodeId, group: GroupId, event: MemberEvent) {
+        self.host(id).events.push(HostEvent::Member(group, event));
+    }
+
+    pub(super) fn propose(&mut self, id: NodeId, command: &Command) {
+        self.last_number += 1;
+        let request = ClientRequest::Propose {
+            token: RequestToken(self.last_number),
+            command: command.encode(),
+            deadline: Time(u64::MAX),
+        };
+        self.send(id, DIRECTORY, MemberEvent::Request(request));
+    }
+
+    /// Fails the run with the text of `condition`, unless that holds soon.
+    pub(super) fn run_until(&mut self, condition: impl Fn(&Self) -> Result<(), String>) -> Check {
+        for _ in 0..POLLS_MAX {
+            if condition(self).is_ok() {
+                break;
+            }
+            self.run_for(POLL_US)?;
+        }
+        condition(self)
+            .or_else(|why| Stall::Procedure.unless(false, || format!("in a rehearsal, {why}")))
+    }
+
+    pub(super) fn run_for(&mut self, duration_us: u64) -> Check {
+        for _ in 0..duration_us / POLL_US {
+            self.connect();
+            let until = self.now.after(POLL_US);
+            while self.now < until {
+                self.step()?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives the next hosts with work a turn.
+    pub(super) fn step(&mut self) -> Check {
+        let due_at =
+            |host: &SpareHost| if host.events.is_empty() { host.core.deadline() } else { Time(0) };
+        self.now =
+            self.hosts.values().map(due_at).min().unwrap_or_default().max(self.now.after(100));
+        let due: Vec<NodeId> = self
+            .hosts
+            .iter()
+            .filter(|(_, host)| due_at(host) <= self.now)
+            .map(|(id, _)| *id)
+            .collect();
+        due.into_iter().try_for_each(|id| self.flush(id))
+    }
+
+    /// The survey of the first of `ids`, which are the running hosts of one cluster.
+    pub(super) fn survey(&self, ids: &[NodeId]) -> Survey {
+        let mut survey = Survey::default();
+        let reports = ids.iter().map(|id| (*id, self.hosts[id].core.report())).collect();
+        survey.add_round(self.hosts[&ids[0]].core.directory().read(Clone::clone), reports);
+        survey
+    }
+
+    pub(super) fn check_whole(&self, ids: &BTreeSet<NodeId>) -> Result<(), String> {
+        let ids: Vec<NodeId> = ids.iter().copied().collect();
+        let health = self.survey(&ids).health(ids[0]);
+        if health.is_whole() { Ok(()) } else { Err(format!("the verdict stays {health}")) }
+    }
+
+    pub(super) fn check_serving(&self, ids: &[NodeId]) -> Result<(), String> {
+        let waiting = ids.iter().find(|id| !self.hosts[id].core.is_serving());
+        waiting.map_or(Ok(()), |id| Err(format!("host {id} does not serve.")))
+    }
+
+    pub(super) fn has_members(&self, id: NodeId) -> bool {
+        !self.hosts[&id].machines.is_empty()
+    }
+
+    /// The snapshot that the member of `group` has loaded last.
+    pub(super) fn state(&self, id: NodeId, group: GroupId) -> Result<Vec<u8>, String> {
+        let state = self.hosts[&id].machines.get(&group).map(|machine| machine.bytes().clone());
+        state.ok_or_else(|| format!("host {id} starts no member of group {}.", group.0))
+    }
+
+    pub(super) fn log(&self, id: NodeId, group: GroupId) -> Option<&LogTerms> {
+        Some(self.hosts[&id].core.node(group)?.raft().log_terms())
+    }
+
+    fn host(&mut self, id: NodeId) -> &mut SpareHost {
+        self.hosts.get_mut(&id).expect("the host runs")
+    }
+
+    fn connect(&mut self) {
+        let wanted =
+            self.hosts.iter().flat_map(|(from, host)| host.dialled.iter().map(|to| [*from, *to]));
+        for [from, to] in wanted.collect::<Vec<_>>() {
+            if self.hosts.contains_key(&to) && !self.links.values().any(|ends| *ends == [from, to])
+            {
+                self.last_number += 1;
+                let link = LinkId(self.last_number);
+                self.links.insert(link, [from, to]);
+                self.host(from).events.push(HostEvent::Connected(link, to));
+                self.host(to).events.push(HostEvent::Accepted(link));
+            }
+        }
+    }
+
+    fn close(&mut self, link: LinkId) {
+        for end in self.links.remove(&link).into_iter().flatten() {
+            self.host(end).events.push(HostEvent::Closed(link));
+        }
+    }
+
+    fn flush(&mut self, id: NodeId) -> Check {
+        let now = self.now;
+        let SpareHost { core, events, .. } = self.host(id);
+        for event in events.drain(..) {
+            core.handle(now, event);
+        }
+        let mut actions = Vec::new();
+        core.flush(now, Duration::ZERO, &mut actions);
+        for action in actions {
+            self.execute(id, action)?;
+        }
+        let SpareHost { log, log_tasks, events, .. } = self.host(id);
+        let has_tasks = !log_tasks.is_empty();
+        let report = log.run(log_tasks).report;
+        if has_tasks || !report.done.is_empty() {
+            events.push(HostEvent::Log(report));
+        }
+        Ok(())
+    }
+
+    fn execute(&mut self, id: NodeId, action: HostAction) -> Check {
+        match action {
+            HostAction::Log(task) => self.host(id).log_tasks.push(task),
+            HostAction::Run(job) => {
+                self.host(id)
+                    .events
+                    .push(HostEvent::Done { done: Box::new(job.run()), busy_us: 0 });
+            }
+            HostAction::Write(link, frame) => {
+                if let Some(&to) =
+                    self.links.get(&link).into_iter().flatten().find(|end| **end != id)
+                {
+                    self.host(to).events.push(HostEvent::Frame(link, frame.parts.concat().into()));
+                }
+            }
+            HostAction::Close(link) => self.close(link),
+            HostAction::Dial(peer, _) => _ = self.host(id).dialled.insert(peer),
+            HostAction::HangUp(peer) => _ = self.host(id).dialled.remove(&peer),
+            HostAction::Started(group, reader) => {
+                self.host(id)
+                    .machines
+                    .insert(group, *reader.downcast().expect("the factory has returned it"));
+            }
+            HostAction::Stop(reason) => return Err(failed(format!("host {id} stops: {reason}"))),
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn failed(error: impl Display) -> Breach {
+    Breach(Property::Starts, format!("a rehearsal fails: {error}"))
+}
+
+/// Keeps any snapshot, and ignores commands. The machines of the workload would report to the checks of the cluster.
+#[derive(Clone, Default)]
+struct Opaque(Arc<Mutex<Vec<u8>>>);
+
+impl Opaque {
+    fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
+        self.0.lock().expect("the machine does not panic")
+    }
+}
+
+impl StateMachine for Opaque {
+    type Reader = Self;
+
+    fn open(&mut self) -> Durable {
+        Durable::default()
+    }
+
+    fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
+        vec![Bytes::new(); batch.commands.len()]
+    }
+
+    fn reader(&self) -> Self {
+        self.clone()
+    }
+
+    fn newest_version(&self) -> u32 {
+        u32::MAX
+    }
+
+    fn snapshot(&mut self) -> Box<dyn Snapshot> {
+        Box::new(Cursor::new(self.bytes().clone()))
+    }
+
+    fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
+        let mut bytes = self.bytes();
+        bytes.clear();
+        snapshot.read_to_end(&mut bytes)?;
+        Ok(())
+    }
+}
