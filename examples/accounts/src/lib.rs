@@ -4,12 +4,12 @@ use driftless::{App, Context, GroupId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The number of groups. It never changes, so it is well above the number of hosts.
+/// The default number of groups. A cluster never changes it, so it is well above the number of hosts.
 pub const SHARDS: u64 = 32;
 
 /// The group that has an account.
-pub fn shard_of(account: u64) -> GroupId {
-    GroupId(account % SHARDS)
+pub fn shard_of(account: u64, shards: u64) -> GroupId {
+    GroupId(account % shards.max(1))
 }
 
 /// The balances of one shard.

@@ -1,31 +1,54 @@
-//! Real processes grow from three hosts to five, under load and while they are killed.
+//! Real processes grow from three hosts to six, lose a zone and shrink again, under load and while they are killed.
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod operations;
 
 use accounts::{Accounts, Deposit, SHARDS, shard_of};
 use driftless::HostClient;
-use driftless_harness::{Process, TIMEOUT, reserve_address};
+use driftless_harness::{Process, TIMEOUT, eventually, report_skipped, reserve_address};
 use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
+const CALLERS: u64 = 32;
+/// The pause of a caller between two deposits.
+const PAUSE: Duration = Duration::from_millis(50);
+
 struct Cluster {
+    shards: u64,
     directory: tempfile::TempDir,
-    peers: [String; 5],
-    clients: [String; 5],
+    peers: [String; 6],
+    clients: [String; 6],
 }
 
 impl Cluster {
-    fn new() -> Self {
-        let addresses = || [(); 5].map(|()| reserve_address());
-        Self { directory: tempfile::tempdir().unwrap(), peers: addresses(), clients: addresses() }
+    fn new(shards: u64) -> Self {
+        let addresses = || [(); 6].map(|()| reserve_address());
+        Self {
+            shards,
+            directory: tempfile::tempdir().unwrap(),
+            peers: addresses(),
+            clients: addresses(),
+        }
     }
 
     fn run(&self, arguments: [&str; 4]) -> Process {
         let mut command = Command::new(env!("CARGO_BIN_EXE_accounts"));
-        Process::spawn(command.args(arguments).current_dir(self.directory.path()))
+        Process::spawn(
+            command
+                .args(arguments)
+                .env("SHARDS", self.shards.to_string())
+                .current_dir(self.directory.path()),
+        )
+    }
+
+    /// The number of members on each host, as `status` shows them.
+    fn members(&self) -> Vec<u64> {
+        let status = self.app(3, &["status", "--check"]);
+        let rows = status.lines().filter(|line| line.starts_with(char::is_numeric));
+        rows.map(|row| row.split_whitespace().nth(1).unwrap().parse().unwrap()).collect()
     }
 
     fn start(&self, index: usize) -> Process {
@@ -38,56 +61,117 @@ impl Cluster {
     }
 }
 
-/// Deposits one cent at a time in each account, and checks each balance. Returns the last balances.
+/// Each caller deposits one cent at a time in its own accounts, and checks each balance. After `stop`, it checks them once
+/// more. Reports how long each deposit took.
 #[tokio::main(flavor = "current_thread")]
-async fn load(address: &str, began: &mpsc::Sender<()>, stop: &Arc<AtomicBool>) -> Vec<(u64, u64)> {
-    let (hosts, mut callers) =
-        (HostClient::connect("accounts", address).await.unwrap(), JoinSet::new());
-    for account in 0..SHARDS {
-        let shard = hosts.group::<Accounts>(shard_of(account)).with_timeout(TIMEOUT);
-        let (began, stop) = (began.clone(), stop.clone());
+async fn load(address: &str, shards: u64, waits: &mpsc::Sender<Duration>, stop: &Arc<AtomicBool>) {
+    let hosts = HostClient::connect("accounts", address).await.unwrap();
+    let mut callers = JoinSet::new();
+    for caller in 0..CALLERS {
+        let client_of = |account| {
+            (account, hosts.group::<Accounts>(shard_of(account, shards)).with_timeout(TIMEOUT))
+        };
+        let accounts: Vec<_> = (caller..shards).step_by(CALLERS as usize).map(client_of).collect();
+        let waits = waits.clone();
+        let stop = stop.clone();
         callers.spawn(async move {
-            let mut balance = 0;
-            while !stop.load(Relaxed) {
-                balance += 1;
-                assert_eq!(shard.call(Deposit { account, amount: 1 }).await, Ok(Some(balance)));
-                (balance == 3).then(|| began.send(()));
+            for balance in 1.. {
+                let is_last = stop.load(Relaxed);
+                for (account, shard) in &accounts {
+                    let began = Instant::now();
+                    assert_eq!(
+                        shard.call(Deposit { account: *account, amount: 1 }).await,
+                        Ok(Some(balance))
+                    );
+                    let _ = waits.send(began.elapsed());
+                    tokio::time::sleep(PAUSE).await;
+                }
+                if is_last {
+                    break;
+                }
             }
-            (account, balance)
         });
     }
-    callers.join_all().await
+    callers.join_all().await;
+}
+
+/// `SHARDS=1000` runs it at the size of `docs/benchmarks/results.md`.
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn no_deposit_is_lost_or_repeated_while_the_cluster_grows_loses_a_zone_and_shrinks() {
+    if !operations::program().exists() {
+        return report_skipped("the growth of hosts: build the program `driftless` first");
+    }
+    let shards = std::env::var("SHARDS").map_or(SHARDS, |text| text.parse().unwrap());
+    let cluster = Cluster::new(shards);
+    let mut hosts: Vec<Process> = (0..3).map(|index| cluster.start(index)).collect();
+    hosts[0].expect("has started");
+    cluster.app(0, &["status", "--check"]);
+    let (sender, waits) = mpsc::channel();
+    let stop = Arc::new(AtomicBool::new(false));
+    let address = cluster.clients[0].clone();
+    let stopped = stop.clone();
+    let callers = std::thread::spawn(move || load(&address, shards, &sender, &stopped));
+    let mut began = Instant::now();
+    let mut end_phase = |name: &str| {
+        let took = began.elapsed();
+        let mut all: Vec<Duration> = waits.try_iter().collect();
+        all.extend((0..2 * shards).map(|_| waits.recv_timeout(TIMEOUT).unwrap()));
+        println!(
+            "PHASE {name} in {took:.1?}: {} deposits, and the longest took {:.2?}",
+            all.len(),
+            all.iter().max().unwrap()
+        );
+        began = Instant::now();
+    };
+    end_phase("three hosts");
+
+    for index in 3..6 {
+        hosts.push(cluster.start(index));
+        hosts[index].expect("has started");
+    }
+    cluster.rebalance(0);
+    assert_eq!(cluster.members(), [shards / 2; 6]);
+    end_phase("grown to six hosts");
+
+    hosts[2].kill();
+    hosts[5].kill();
+    end_phase("without a zone");
+    hosts[2] = cluster.start(2);
+    hosts[5] = cluster.start(5);
+    cluster.app(0, &["status", "--check"]);
+    end_phase("the zone has returned");
+
+    // The clients know only host 1. Each old and new host is killed in the middle of a drain.
+    for index in 0..3 {
+        let id = (index + 1).to_string();
+        for killed in [index, index + 3] {
+            cluster.interrupt(&mut hosts, killed, &["drain", &id]);
+            cluster.app(killed, &["metrics"]);
+            eventually("all hosts are connected", || {
+                (!cluster.app(3, &["status"]).contains("not connected")).then_some(())
+            });
+        }
+        cluster.app(3, &["drain", &id]);
+        cluster.app(3, &["remove", &id]);
+        cluster.app(3, &["status", "--check"]);
+    }
+    assert_eq!(cluster.members(), [shards; 3]);
+    end_phase("shrunk to three hosts");
+
+    hosts.clear();
+    hosts.extend((3..6).map(|index| cluster.start(index)));
+    stop.store(true, Relaxed);
+    callers.join().unwrap();
 }
 
 #[test]
-fn no_deposit_is_lost_or_repeated_while_the_shards_spread_and_hosts_are_killed() {
-    let cluster = Cluster::new();
+fn a_deposit_survives_the_loss_of_a_host() {
+    let cluster = Cluster::new(4);
     let mut hosts: Vec<Process> = (0..3).map(|index| cluster.start(index)).collect();
-    hosts[2].expect("the shards are on 3 hosts");
-
-    let ((began, has_begun), stop) = (mpsc::channel(), Arc::new(AtomicBool::new(false)));
-    let (address, stopped) = (cluster.clients[0].clone(), stop.clone());
-    let callers = std::thread::spawn(move || load(&address, &began, &stopped));
-    (0..SHARDS).for_each(|_| has_begun.recv_timeout(TIMEOUT).unwrap());
-    for new in [3, 4] {
-        hosts.push(cluster.start(new));
-        // Each host is killed in the middle of the moves, and last the host that requests them.
-        for killed in 0..=new {
-            hosts[new].expect("moved shard");
-            hosts[killed].kill();
-            hosts[killed] = cluster.start(killed);
-        }
-        hosts[new].expect(&format!("the shards are on {} hosts", new + 1));
-    }
-    stop.store(true, Relaxed);
-    let balances = callers.join().unwrap();
-
-    // All hosts but the first restart, and a client knows only the newest host.
-    hosts.clear();
-    hosts.extend((1..5).map(|index| cluster.start(index)));
-    hosts[3].expect("the shards are on 5 hosts");
-    for (account, balance) in balances {
-        let mut client = cluster.run(["deposit", &cluster.clients[4], &account.to_string(), "0"]);
-        assert_eq!(client.expect(""), balance.to_string());
-    }
+    hosts[2].expect("has started");
+    let deposit = || cluster.run(["deposit", &cluster.clients[2], "7", "5"]).expect("");
+    assert_eq!(deposit(), "5");
+    hosts[0].kill();
+    assert_eq!(deposit(), "10");
 }

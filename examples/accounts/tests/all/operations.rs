@@ -11,7 +11,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 use std::{fs, thread};
 
-fn program() -> PathBuf {
+pub(super) fn program() -> PathBuf {
     Path::new(env!("CARGO_BIN_EXE_accounts")).with_file_name("driftless")
 }
 
@@ -20,14 +20,14 @@ impl Cluster {
         self.directory.path().join(format!("accounts-{}", index + 1))
     }
 
-    fn command(&self, index: usize, words: &[&str]) -> Command {
+    pub(super) fn command(&self, index: usize, words: &[&str]) -> Command {
         let mut command = Command::new(program());
         command.arg("app").args(words).arg("--data-dir").arg(self.data(index));
         command
     }
 
     /// Repeats `driftless app` until it succeeds, and returns its output.
-    fn app(&self, index: usize, words: &[&str]) -> String {
+    pub(super) fn app(&self, index: usize, words: &[&str]) -> String {
         eventually(&format!("{words:?} succeeds on host {}", index + 1), || {
             let output = self.command(index, words).output().unwrap();
             let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -36,10 +36,22 @@ impl Cluster {
         })
     }
 
+    /// Repeats `rebalance` until it has nothing left to do.
+    pub(super) fn rebalance(&self, index: usize) {
+        eventually("the hosts are balanced", || {
+            self.app(index, &["status", "--check"]);
+            self.app(index, &["rebalance"]).ends_with("were left alone: 0.\n").then_some(())
+        });
+    }
+
     /// Kills a command and its host, usually in the middle of their work.
-    fn interrupt(&self, hosts: &mut [Process], index: usize, words: &[&str]) {
+    pub(super) fn interrupt(&self, hosts: &mut [Process], index: usize, words: &[&str]) {
         let command = Process::spawn(self.command(index, words));
-        thread::sleep(Duration::from_millis(if words[0] == "drain" { 300 } else { 40 }));
+        thread::sleep(Duration::from_millis(if ["drain", "rebalance"].contains(&words[0]) {
+            300
+        } else {
+            40
+        }));
         hosts[index].kill();
         drop(command);
         hosts[index] = self.start(index);
@@ -72,7 +84,7 @@ impl Cluster {
         let hosts = HostClient::connect("accounts", self.clients.join(",")).await.unwrap();
         let mut balances = Vec::new();
         for account in 0..SHARDS {
-            let shard = hosts.group::<Accounts>(shard_of(account)).with_timeout(TIMEOUT);
+            let shard = hosts.group::<Accounts>(shard_of(account, SHARDS)).with_timeout(TIMEOUT);
             balances.push(shard.call(Deposit { account, amount }).await.unwrap().unwrap());
         }
         balances
@@ -85,12 +97,12 @@ fn the_procedures_of_the_manual_keep_every_deposit_that_they_promise() {
     if !program().exists() {
         return report_skipped("the procedures for hosts: build the program `driftless` first");
     }
-    let cluster = Cluster::new();
+    let cluster = Cluster::new(SHARDS);
     let mut hosts: Vec<Process> = (0..3).map(|index| cluster.start(index)).collect();
-    hosts[2].expect("the shards are on 3 hosts");
+    hosts[2].expect("has started");
     let stop = Arc::new(AtomicBool::new(false));
     let (address, stopped) = (cluster.clients.join(","), stop.clone());
-    let callers = thread::spawn(move || load(&address, &mpsc::channel().0, &stopped));
+    let callers = thread::spawn(move || load(&address, SHARDS, &mpsc::channel().0, &stopped));
 
     cluster.interrupt(&mut hosts, 0, &["hand-over"]);
     for (index, host) in hosts.iter_mut().enumerate() {
@@ -114,7 +126,9 @@ fn the_procedures_of_the_manual_keep_every_deposit_that_they_promise() {
     cluster.app(0, &["status", "--check"]);
 
     hosts.push(cluster.start(3));
-    hosts[3].expect("the shards are on 4 hosts");
+    hosts[3].expect("has started");
+    cluster.interrupt(&mut hosts, 0, &["rebalance"]);
+    cluster.rebalance(0);
     let before_backup = cluster.deposit_in_all(0);
     let backup = cluster.directory.path().join("backup").display().to_string();
     cluster.interrupt(&mut hosts, 0, &["export", &backup]);
@@ -133,7 +147,7 @@ fn the_procedures_of_the_manual_keep_every_deposit_that_they_promise() {
     callers.join().unwrap();
     hosts.clear();
 
-    let elsewhere = Cluster::new();
+    let elsewhere = Cluster::new(SHARDS);
     hosts = elsewhere.restore(&backup);
     // Host 1 then is a part of every majority, so it has all acknowledged deposits.
     hosts[2].kill();
@@ -149,4 +163,18 @@ fn the_procedures_of_the_manual_keep_every_deposit_that_they_promise() {
     assert!(elsewhere.app(0, &["recover-hosts", &recovered]).contains("group 31: MAY LOSE"));
     let _hosts = elsewhere.restore(&recovered);
     assert_eq!(elsewhere.deposit_in_all(0), acknowledged);
+
+    let refusal = elsewhere.command(0, &["delete-group", "31"]).output().unwrap();
+    let code =
+        String::from_utf8(refusal.stderr).unwrap().split_whitespace().last().unwrap().to_owned();
+    assert!(
+        !elsewhere
+            .command(0, &["delete-group", "30", "--confirm", &code])
+            .status()
+            .unwrap()
+            .success()
+    );
+    assert!(elsewhere.app(0, &["groups"]).contains("\n31 "));
+    elsewhere.app(1, &["delete-group", "31", "--confirm", &code]);
+    assert!(elsewhere.app(1, &["groups"]).lines().last().unwrap().starts_with("30 "));
 }
