@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::FileExt;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -44,8 +45,8 @@ struct Disk {
 }
 
 struct Node {
-    /// Keeps its number from being reused.
-    _file: File,
+    /// Also keeps its number from being reused.
+    file: File,
     /// `None` for a folder.
     content: Option<Vec<u8>>,
     durable: Vec<u8>,
@@ -71,7 +72,9 @@ pub(super) fn perform<T>(
         };
         result.and_then(|()| operation())
     });
-    disk.scan();
+    if result.is_err() || !matches!(effect, Effect::Syncs(_)) {
+        disk.scan();
+    }
     DISK.set(Some(disk));
     result
 }
@@ -175,14 +178,24 @@ impl Disk {
         let (mut now, mut seen) = (BTreeMap::new(), BTreeSet::new());
         let mut paths = vec![(None, self.root.clone())];
         while let Some((name, path)) = paths.pop() {
-            let (inode, content) = (path.metadata().unwrap().ino(), fs::read(&path).ok());
-            for entry in fs::read_dir(&path).into_iter().flatten().map(Result::unwrap) {
-                paths.push((Some((inode, entry.file_name())), entry.path()));
+            // This runs twice for each operation, so it makes few system calls.
+            let metadata = path.metadata().unwrap();
+            let inode = metadata.ino();
+            let new = || Node { file: File::open(&path).unwrap(), content: None, durable: vec![] };
+            let node = self.nodes.entry(inode).or_insert_with(new);
+            if metadata.is_dir() {
+                for entry in fs::read_dir(&path).into_iter().flatten().map(Result::unwrap) {
+                    paths.push((Some((inode, entry.file_name())), entry.path()));
+                }
+            } else {
+                let content = node.content.insert(vec![0; metadata.len() as usize]);
+                node.file.read_exact_at(content, 0).unwrap();
             }
-            let new = || Node { _file: File::open(&path).unwrap(), content: None, durable: vec![] };
-            self.nodes.entry(inode).or_insert_with(new).content = content;
             now.extend(name.map(|name| (name, inode)));
             seen.insert(inode);
+        }
+        if now == self.names {
+            return;
         }
         // The names in a folder that was removed do not matter.
         let all: BTreeSet<&Name> = self.names.keys().chain(now.keys()).collect();
