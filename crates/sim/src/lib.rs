@@ -8,7 +8,7 @@
 //! # use registers::Clients;
 //! use driftless_sim::{Scenario, World};
 //!
-//! // `Clients` is the workload of `examples/registers.rs`.
+//! // `Clients` is the workload of `examples/registers`.
 //! let outcome = World::of_scenario(Scenario::draw(7), Clients::default()).run();
 //! assert_eq!(outcome.failure, None);
 //! println!("{:#}", outcome.report);
@@ -38,7 +38,7 @@
 //! - For background work beside the machine, implement [`Workload::run_application`]. It receives a
 //!   [`Host`], returns its requests as [`Ask`], and later gets an [`AskResult`] for each request.
 //!
-//! `examples/registers.rs` is a complete example.
+//! `examples/registers` is a complete example.
 //!
 //! # Run simulations
 //!

@@ -11,7 +11,7 @@ use driftless_node::raft::NodeId;
 /// Clients of a state machine, and the model against which their histories are checked.
 ///
 /// Implement it to simulate a [`StateMachine`] that works on bytes. This workload writes and reads a
-/// single register. `Machine` is the state machine of `examples/registers.rs`, and `write_command`
+/// single register. `Machine` is the state machine of `examples/registers`, and `write_command`
 /// encodes a command for it.
 ///
 /// ```

@@ -49,7 +49,7 @@ pub struct Outcome {
 /// A simulation of the machine `M` under the workload `W`.
 ///
 /// Create it from a [`Scenario`] or a [`Plan`], add an event log or an observer if you need them, and
-/// [`run`](Self::run) it. Here, `Clients` is the [`Workload`] of `examples/registers.rs`.
+/// [`run`](Self::run) it. Here, `Clients` is the [`Workload`] of `examples/registers`.
 ///
 /// ```
 /// # #[path = "../tests/all/support/mod.rs"] mod registers;

@@ -4,7 +4,8 @@
 //! and passes it to `driftless-play` for the lesson "Watch Raft decide". Hosts run the typed state
 //! machine in `bank.rs` instead of the store. `search.rs` tries new seeds, for `cargo xtask seeds`.
 //!
-//! The functions are not generic, so the simulator is compiled for each workload once, in this package.
+//! The functions are not generic, so the simulator is compiled for each workload once, in this package. A unit test
+//! that ran a simulation would compile it again, so those tests are in `tests/all`.
 
 #![forbid(unsafe_code)]
 
@@ -13,15 +14,17 @@ mod clients;
 mod recorder;
 pub mod search;
 
-pub use recorder::SimRecorder;
+pub use clients::LeaseEvents;
+pub use recorder::{STEPS_MAX, SimRecorder};
 
 use bank::Bank;
 use clients::KvWorkload;
+use driftless_kv::Store;
 use driftless_sim::campaign::Verdict;
 use driftless_sim::internal::{has_hosts, typed_world};
-use driftless_sim::node::machine::StateMachine;
 use driftless_sim::shrink::{Shrunk, shrink_scenario};
-use driftless_sim::{Campaign, Outcome, Progress, Scenario, Workload, World};
+use driftless_sim::world::Narrator;
+use driftless_sim::{Campaign, Observer, Outcome, Progress, Scenario, World};
 use std::sync::Arc;
 
 /// Simulates one cluster, and passes a line for each event to `narrate`. Only single members are recorded.
@@ -33,23 +36,45 @@ pub fn run(
     if has_hosts(&scenario) {
         return run_bank(scenario, narrate);
     }
-    let workload = KvWorkload::new(&scenario.plan);
-    let world = World::of_scenario(scenario, workload);
-    match recorder {
-        Some(recorder) => run_world(world.observed(recorder), narrate),
-        None => run_world(world, narrate),
+    let narrator = narrate.map(|narrate| Box::new(narrate) as Narrator<'_>);
+    let observer = recorder.map(|recorder| recorder as &mut dyn Observer);
+    run_store(scenario, StoreRun { narrator, observer, ..StoreRun::default() })
+}
+
+/// The additions to a simulation of the store.
+#[derive(Default)]
+pub struct StoreRun<'a> {
+    /// Gets the event log.
+    pub narrator: Option<Narrator<'a>>,
+    /// Gets everything that happens.
+    pub observer: Option<&'a mut dyn Observer>,
+    /// See [`World::diverging`].
+    pub spoil: Option<fn(&mut Store, u64)>,
+    /// A deliberate fault: the lessors assume exact clocks.
+    pub ignores_drift: bool,
+    /// Counts the renewals and expiries of leases.
+    pub lease_events: Arc<LeaseEvents>,
+}
+
+/// Simulates members of the store.
+pub fn run_store(scenario: Scenario, run: StoreRun<'_>) -> Outcome {
+    let workload = KvWorkload::new(&scenario.plan, run.lease_events, run.ignores_drift);
+    let mut world = World::of_scenario(scenario, workload);
+    if let Some(observer) = run.observer {
+        world = world.observed(observer);
     }
+    if let Some(spoil) = run.spoil {
+        world = world.diverging(spoil);
+    }
+    if let Some(narrator) = run.narrator {
+        world = world.narrated(narrator);
+    }
+    world.run()
 }
 
 /// Simulates the typed state machine, as `simulate` does. The members may be hosts.
 pub fn run_bank(scenario: Scenario, narrate: Option<fn(&str)>) -> Outcome {
-    run_world(typed_world(scenario, &bank::draw_command, Arc::new(Bank::is_balanced)), narrate)
-}
-
-fn run_world<M: StateMachine>(
-    world: World<'_, M, impl Workload<M>>,
-    narrate: Option<fn(&str)>,
-) -> Outcome {
+    let world = typed_world(scenario, &bank::draw_command, Arc::new(Bank::is_balanced));
     match narrate {
         Some(narrate) => world.narrated(Box::new(narrate)).run(),
         None => world.run(),

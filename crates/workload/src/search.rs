@@ -125,7 +125,6 @@ impl fmt::Display for Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use driftless_sim::Campaign;
 
     const MOVE: &str = "A move does not end";
 
@@ -162,23 +161,5 @@ mod tests {
             "{MOVE} (2):\n  driftless sim --hosts --seed 2\n  cargo xtask seeds --typed 3\n"
         );
         assert!(text.starts_with(&expected), "{text}");
-    }
-
-    #[test]
-    #[ignore = "long: .ci/run runs it"]
-    fn a_search_runs_all_three_campaigns() {
-        let text = search(0, &|seed| seed < 43).to_string();
-        assert_eq!(
-            text,
-            "30 seeds of members, 3 of hosts and 10 of a typed state machine: 0 failed"
-        );
-    }
-
-    /// The first seeds of `driftless sim --hosts`.
-    #[test]
-    #[ignore = "long: .ci/run runs it"]
-    fn simulations_of_hosts_succeed() {
-        let verdict = crate::run_campaign(&Campaign::new(0, 30), &on_hosts, &|_| {});
-        assert_eq!(verdict.failures, []);
     }
 }

@@ -1,6 +1,7 @@
 //! Hosts with many groups. `driftless sim --hosts` runs further seeds.
 
 use crate::support::Clients;
+use crate::typed::{Command, Queue};
 use driftless_sim::internal::{
     fault_count, missing_on_hosts, on_hosts, typed_world, world_of_groups,
 };
@@ -8,30 +9,9 @@ use driftless_sim::plan::{Fault, PlannedFault, Sabotage, Target};
 use driftless_sim::random::Random;
 use driftless_sim::shrink::shrink_scenario;
 use driftless_sim::{Campaign, Outcome, Plan, RunReport, Scenario, Situation};
-use driftless_typed::{App, Context, Events};
-use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-
-/// The total length of the texts that it has received. The texts fill the logs of the hosts.
-#[derive(Default, Serialize, Deserialize)]
-struct Length(usize);
-
-impl App for Length {
-    type Command = String;
-    type Reply = usize;
-
-    fn apply(&mut self, text: String, context: &mut Context<Self>) -> usize {
-        self.0 += text.len();
-        context.emit([self.0 as u8 % 3], &self.0);
-        self.0
-    }
-}
-
-impl Events for Length {
-    type Event = usize;
-}
 
 /// Odd seeds have registers, whose histories are checked. Even seeds have typed groups and remote clients.
 fn run(scenario: Scenario) -> Outcome {
@@ -39,8 +19,8 @@ fn run(scenario: Scenario) -> Outcome {
     if scenario.plan.seed % 2 == 1 {
         return world_of_groups(scenario, || Clients::with_padding(600)).run();
     }
-    let command = |random: &mut Random| "-".repeat(random.below(800) as usize);
-    typed_world::<Length>(scenario, &command, Arc::new(|_| true)).run()
+    let command = |random: &mut Random| Command::Text("-".repeat(random.below(800) as usize));
+    typed_world::<Queue>(scenario, &command, Arc::new(|_| true)).run()
 }
 
 /// Runs the seeds until one fails.

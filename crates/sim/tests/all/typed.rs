@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// One object with timers, and with a mistake if a command asks for it.
+/// One object with timers, and with a mistake if a command asks for it. The simulator is compiled again for each
+/// application, so all tests share this one.
 #[derive(Default, Serialize, Deserialize)]
-struct Queue {
+pub(crate) struct Queue {
     jobs: VecDeque<u64>,
     /// For each timer: the time of the simulation at which it is due.
     timers: BTreeMap<u64, (u64, TimerId)>,
@@ -21,29 +22,51 @@ struct Queue {
     #[serde(skip)]
     forgotten: u64,
     amount: Option<Amount>,
+    new_commands: u64,
+    /// Whether a command was applied before its version was agreed.
+    came_early: bool,
+    text_bytes: usize,
+    pages: u64,
 }
 
 /// Serde decodes each of these as the first variant.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
-enum Amount {
+pub(crate) enum Amount {
     Small(u8),
     Large(u64),
 }
 
 #[derive(Serialize, Deserialize)]
-enum Command {
+pub(crate) enum Command {
     Push,
     Pop,
     Set(Duration),
     Cancel,
-    Fire { number: u64, due: Duration },
+    Fire {
+        number: u64,
+        due: Duration,
+    },
     UseGlobal,
     UseForgotten,
     Widen,
     EmitGlobal,
     EmitWide,
     Panic,
+    ReplyWide,
+    /// The command of version 1.
+    New,
+    /// Its reply has this size, so it ends batches early and fills small budgets.
+    Page(usize),
+    /// Fills the log.
+    Text(String),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Reply {
+    Number(u64),
+    Amount(Amount),
+    Page(String),
 }
 
 static GLOBAL: AtomicU64 = AtomicU64::new(0);
@@ -54,9 +77,14 @@ impl Events for Queue {
 
 impl App for Queue {
     type Command = Command;
-    type Reply = Option<u64>;
+    type Reply = Option<Reply>;
+    const VERSION: u32 = 1;
 
-    fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Option<u64> {
+    fn since(command: &Command) -> u32 {
+        matches!(command, Command::New).into()
+    }
+
+    fn apply(&mut self, command: Command, context: &mut Context<Self>) -> Option<Reply> {
         // The wall clocks of the members are wrong by whole hours.
         let world_us = context.now().duration_since(UNIX_EPOCH).unwrap().as_micros() as u64;
         let world_us = world_us % 3_600_000_000;
@@ -66,7 +94,7 @@ impl App for Queue {
                 self.jobs.push_back(job);
                 (0..job % 3).for_each(|it| context.emit([job as u8 % 4], &(job + it, None)));
             }
-            Command::Pop => return self.jobs.pop_front(),
+            Command::Pop => return self.jobs.pop_front().map(Reply::Number),
             Command::Set(delay) => {
                 self.timers_set += 1;
                 let fire =
@@ -83,7 +111,7 @@ impl App for Queue {
                 context.emit("fired", &(number, None));
                 self.fired_early += u64::from(world_us < due_us);
             }
-            Command::UseGlobal => return Some(GLOBAL.fetch_add(1, Relaxed)),
+            Command::UseGlobal => return Some(Reply::Number(GLOBAL.fetch_add(1, Relaxed))),
             Command::UseForgotten => {
                 self.forgotten += 1;
                 self.jobs = [self.forgotten].into();
@@ -91,6 +119,22 @@ impl App for Queue {
             Command::Widen => self.amount = Some(Amount::Large(5)),
             Command::EmitGlobal => context.emit("", &(GLOBAL.fetch_add(1, Relaxed), None)),
             Command::EmitWide => context.emit("", &(0, Some(Amount::Large(5)))),
+            Command::ReplyWide => return Some(Reply::Amount(Amount::Large(5))),
+            Command::New => {
+                self.new_commands += 1;
+                self.came_early |= context.version() < 1;
+                return Some(Reply::Amount(Amount::Small(5)));
+            }
+            Command::Page(bytes) => {
+                self.pages += 1;
+                return Some(Reply::Page(format!("{:bytes$}", self.pages)));
+            }
+            Command::Text(text) => {
+                self.text_bytes += text.len();
+                let total = self.text_bytes as u64;
+                context.emit([total as u8 % 3], &(total, None));
+                return Some(Reply::Number(total));
+            }
             Command::Panic => assert!(self.jobs.len() < 3, "too many jobs"),
         }
         // No simulated fault leaves the cluster without a leader for so long.
@@ -148,65 +192,37 @@ fn mistakes_are_named_with_their_seed_and_entry() {
     }
 }
 
-/// Version 1 has the command `true`. `IS_DECODED`: whether callers get the replies as they are.
-#[derive(Default, Serialize, Deserialize)]
-struct Upgraded<const IS_DECODED: bool> {
-    new_commands: u64,
-    came_early: bool,
-}
-
-impl<const IS_DECODED: bool> App for Upgraded<IS_DECODED> {
-    type Command = bool;
-    type Reply = Amount;
-    const VERSION: u32 = 1;
-
-    fn since(is_new: &bool) -> u32 {
-        u32::from(*is_new)
-    }
-
-    fn apply(&mut self, is_new: bool, context: &mut Context<Self>) -> Amount {
-        self.new_commands += u64::from(is_new);
-        self.came_early |= is_new && context.version() < 1;
-        if IS_DECODED { Amount::Small(5) } else { Amount::Large(5) }
-    }
+fn old_or_new(random: &mut driftless_sim::random::Random) -> Command {
+    if random.chance(1, 2) { Command::New } else { Command::Pop }
 }
 
 #[test]
 fn commands_are_admitted_and_replies_are_decoded_as_in_a_real_member() {
     static NEW_COMMANDS: AtomicU64 = AtomicU64::new(0);
-    let holds = |state: &Upgraded<true>| {
+    let holds = |state: &Queue| {
         NEW_COMMANDS.fetch_max(state.new_commands, Relaxed);
         !state.came_early
     };
-    simulate(0..20, |random| random.chance(1, 2), holds).unwrap();
+    simulate(0..20, old_or_new, holds).unwrap();
     assert!(NEW_COMMANDS.load(Relaxed) > 50);
-    let error = simulate(0..1, |_| false, |_: &Upgraded<false>| true).unwrap_err();
+    let error = simulate(0..1, |_| Command::ReplyWide, |_: &Queue| true).unwrap_err();
     assert!(error.to_string().contains("its reply does not reach the caller"), "{error}");
-}
-
-/// Its replies are larger than its commands, so they end batches early and fill small budgets.
-#[derive(Default, Serialize, Deserialize)]
-struct Pages(u64);
-
-impl App for Pages {
-    type Command = u64;
-    type Reply = String;
-
-    fn apply(&mut self, bytes: u64, _: &mut Context<Self>) -> String {
-        self.0 += 1;
-        format!("{:1$}", self.0, bytes as usize)
-    }
 }
 
 #[test]
 fn large_replies_change_neither_the_commands_that_are_applied_nor_their_replies() {
-    simulate(0..20, |random| random.below(2) * random.below(20_000), |_: &Pages| true).unwrap();
+    simulate(
+        0..20,
+        |random| Command::Page((random.below(2) * random.below(20_000)) as usize),
+        |_: &Queue| true,
+    )
+    .unwrap();
 }
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn clients_get_the_truth_about_each_call_in_many_runs() {
-    simulate(100..500, |random| random.chance(1, 2), |_: &Upgraded<true>| true).unwrap();
+    simulate(100..500, old_or_new, |_: &Queue| true).unwrap();
 }
 
 #[test]

@@ -32,9 +32,11 @@ const ABANDONED_ONE_IN: i64 = 4;
 
 /// The number of events, for tests.
 #[derive(Debug, Default)]
-pub(super) struct LeaseEvents {
-    pub(super) renewed: AtomicU64,
-    pub(super) expired: AtomicU64,
+pub struct LeaseEvents {
+    /// The number of renewals.
+    pub renewed: AtomicU64,
+    /// The number of expiries.
+    pub expired: AtomicU64,
 }
 
 /// All leases and the lessors.

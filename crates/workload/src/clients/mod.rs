@@ -6,6 +6,8 @@
 
 mod leases;
 
+pub use leases::LeaseEvents;
+
 use bytes::Bytes;
 use driftless_kv::{
     Command, CompactionRequest, Compare, CompareResult, CompareTarget, DeleteRangeRequest,
@@ -20,6 +22,7 @@ use driftless_sim::{Ask, Host, Plan, Request, Workload};
 use leases::Leases;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 
 /// An operation on one key.
 #[derive(Clone, PartialEq, Eq)]
@@ -178,14 +181,19 @@ pub(crate) struct KvWorkload {
 
 impl KvWorkload {
     /// The clients for the simulation of `plan`.
-    pub(crate) fn new(plan: &Plan) -> Self {
+    pub(crate) fn new(plan: &Plan, lease_events: Arc<LeaseEvents>, ignores_drift: bool) -> Self {
+        let mut leases = Leases::new(plan);
+        leases.events = lease_events;
+        if ignores_drift {
+            leases.options.drift_ppm = 0;
+        }
         let mut random = Random::new(plan.seed ^ 0x6b76);
         Self {
             keys: random.between(1, 5),
             padding_max: *random.pick(&[0, 40, 400]).expect("not empty"),
             last_value: 0,
             last_revision: 1,
-            leases: Leases::new(plan),
+            leases,
         }
     }
 

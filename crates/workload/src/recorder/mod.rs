@@ -13,7 +13,7 @@ use driftless_sim::{Failure, Observation, Observer, Plan, Property};
 use serde_json::{Map, Value, json};
 
 /// As many steps as the page shows without a delay: a few seconds of a run.
-const STEPS_MAX: usize = 6_000;
+pub const STEPS_MAX: usize = 6_000;
 
 /// An observer that records the end of a simulation.
 pub struct SimRecorder {
@@ -231,4 +231,13 @@ fn for_page(text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests;
+mod tests {
+    use super::for_page;
+
+    #[test]
+    fn texts_name_servers_as_the_page_does() {
+        let text = "member a and member 3: the membership of members {1, 2} is not in force";
+        let shown = "server 10 and server 3: the membership of servers {1, 2} is not in force";
+        assert_eq!(for_page(text), shown);
+    }
+}

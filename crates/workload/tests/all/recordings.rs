@@ -1,9 +1,8 @@
 //! Recordings are consistent, show the state of the simulator, and end with what it found.
 
-use super::{STEPS_MAX, SimRecorder, for_page};
-use crate::clients::KvWorkload;
 use driftless_sim::plan::Sabotage;
-use driftless_sim::{Observation, Observer, Outcome, Plan, World};
+use driftless_sim::{Observation, Observer, Outcome, Plan};
+use driftless_workload::{STEPS_MAX, SimRecorder, StoreRun, run_store};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -35,8 +34,8 @@ impl Observer for Comparison {
 fn record(plan: Plan) -> (Outcome, Value, BTreeMap<String, Value>) {
     let recorder = SimRecorder::new(&plan, "driftless sim");
     let mut comparison = Comparison { recorder, members: BTreeMap::new() };
-    let workload = KvWorkload::new(&plan);
-    let outcome = World::new(plan, workload).observed(&mut comparison).run();
+    let outcome =
+        run_store(plan.into(), StoreRun { observer: Some(&mut comparison), ..StoreRun::default() });
     let Comparison { recorder, members } = comparison;
     (outcome, serde_json::from_str(&recorder.into_json()).unwrap(), members)
 }
@@ -99,8 +98,7 @@ fn replay(recording: &Value) -> Value {
 fn recordings_show_the_state_of_the_simulator() {
     for seed in [2, 7, 15] {
         let plan = Plan::draw(seed);
-        let workload = KvWorkload::new(&plan);
-        let unobserved = World::new(plan.clone(), workload).run();
+        let unobserved = run_store(plan.clone().into(), StoreRun::default());
         let (outcome, recording, members) = record(plan);
         assert_eq!(outcome.trace, unobserved.trace, "seed {seed}: the observer changed the run");
         assert_eq!(outcome.failure, None, "seed {seed}");
@@ -127,11 +125,4 @@ fn a_recording_ends_with_the_violated_property() {
     assert_eq!(last["property"].as_str().unwrap().to_lowercase(), name.to_lowercase());
     assert_eq!(&state["broken"][last["property"].as_str().unwrap()], last);
     assert_eq!(recording["failure"]["property"], last["property"]);
-}
-
-#[test]
-fn texts_name_servers_as_the_page_does() {
-    let text = "member a and member 3: the membership of members {1, 2} is not in force";
-    let shown = "server 10 and server 3: the membership of servers {1, 2} is not in force";
-    assert_eq!(for_page(text), shown);
 }

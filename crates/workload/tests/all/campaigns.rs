@@ -1,0 +1,21 @@
+//! The campaigns of hosts, and of the search for new seeds.
+
+use driftless_sim::Campaign;
+use driftless_sim::internal::on_hosts;
+use driftless_workload::run_campaign;
+use driftless_workload::search::search;
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn a_search_runs_all_three_campaigns() {
+    let text = search(0, &|seed| seed < 43).to_string();
+    assert_eq!(text, "30 seeds of members, 3 of hosts and 10 of a typed state machine: 0 failed");
+}
+
+/// The first seeds of `driftless sim --hosts`.
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn simulations_of_hosts_succeed() {
+    let verdict = run_campaign(&Campaign::new(0, 30), &on_hosts, &|_| {});
+    assert_eq!(verdict.failures, []);
+}

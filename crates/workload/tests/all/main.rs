@@ -1,0 +1,6 @@
+//! Simulations with the workloads of `driftless sim`.
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+mod campaigns;
+mod recordings;
+mod store;

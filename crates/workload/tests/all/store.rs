@@ -1,0 +1,113 @@
+//! Simulations of the key-value store.
+
+use bytes::Bytes;
+use driftless_kv::{Command, MemberAttributes, Store};
+use driftless_sim::node::machine::{AppliedPosition, Batch, StateMachine as _};
+use driftless_sim::plan::Sabotage;
+use driftless_sim::{Campaign, Plan, Situation};
+use driftless_workload::{StoreRun, run_campaign, run_store};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn five_hundred_simulations_succeed() {
+    let verdict = run_campaign(&Campaign::new(0, 500), &|scenario| scenario, &|_| {});
+    assert!(verdict.is_good(), "{:#?}", verdict.failures);
+    for situation in [
+        Situation::ElectionUnderLoad,
+        Situation::FollowerTruncated,
+        Situation::SnapshotInstalled,
+        Situation::CrashBetweenWriteAndSync,
+    ] {
+        assert!(verdict.report.of(situation) > 0, "{situation:?}\n{}", verdict.report);
+    }
+    assert!(verdict.report.of_distance().all(|(_, count)| count > 0), "{}", verdict.report);
+}
+
+/// A member was removed before a leader replaced its damaged entry, which was never committed.
+#[test]
+fn a_removed_member_may_keep_a_damaged_entry_that_was_superseded() {
+    let plan = Plan::draw(Plan::FIRST_DISTANT_SEED + 150);
+    assert_eq!(run_store(plan.into(), StoreRun::default()).failure, None);
+}
+
+/// Changes a part of the store that the clients do not read.
+fn spoil(store: &mut Store, number: u64) {
+    let attributes = MemberAttributes { id: 1_000 + number, ..MemberAttributes::default() };
+    let commands = [Command::Publish(attributes).encode()];
+    let through = AppliedPosition::default();
+    store.apply(&Batch { through, commands: &commands, sidecar: &|_| Bytes::new() });
+}
+
+#[test]
+fn a_fault_in_the_state_of_a_member_is_found_and_healed() {
+    let mut events = ["is changed", "is kept in", "of the majority again", "no majority agrees"]
+        .map(|words| (words, 0));
+    // In 1305, the old snapshot was removed before the log referred to the received snapshot.
+    for seed in (0..40).chain([1305]) {
+        let plan = Plan::draw(seed);
+        let count = Box::new(|line: &str| {
+            for (words, count) in &mut events {
+                *count += u64::from(line.contains(*words));
+            }
+        });
+        let outcome = run_store(
+            plan.into(),
+            StoreRun { spoil: Some(spoil), narrator: Some(count), ..StoreRun::default() },
+        );
+        assert_eq!(outcome.failure, None, "seed {seed}");
+    }
+    assert!(events.iter().all(|(_, count)| *count >= 10), "{events:?}");
+}
+
+#[test]
+fn a_simulation_is_reproducible() {
+    for seed in [1, 20, 300, Plan::FIRST_DISTANT_SEED] {
+        let run = || {
+            let plan = Plan::draw(seed);
+            run_store(plan.into(), StoreRun::default())
+        };
+        let (first, second) = (run(), run());
+        assert_eq!(first.trace, second.trace, "seed {seed}");
+        assert_eq!(first.report, second.report, "seed {seed}");
+    }
+}
+
+#[test]
+fn lost_writes_and_stale_reads_are_detected() {
+    for sabotage in [Sabotage::SkipApply, Sabotage::ReadWithoutBarrier, Sabotage::ApplyTwice] {
+        let failed = (0..20).find_map(|seed| {
+            let plan = Plan { sabotage: Some(sabotage), ..Plan::draw(seed) };
+            run_store(plan.into(), StoreRun::default()).failure
+        });
+        assert!(failed.is_some(), "{sabotage:?} was not found");
+    }
+}
+
+#[test]
+fn leases_are_renewed_and_end_in_simulations() {
+    let (mut renewed, mut expired) = (0, 0);
+    for seed in 0..20 {
+        let plan = Plan::draw(seed);
+        let run = StoreRun::default();
+        let events = Arc::clone(&run.lease_events);
+        let failure = run_store(plan.into(), run).failure;
+        assert!(failure.is_none(), "seed {seed}: {failure:?}");
+        renewed += events.renewed.load(Relaxed);
+        expired += events.expired.load(Relaxed);
+    }
+    assert!(renewed > 100 && expired > 20, "{renewed} renewals, {expired} expired");
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn leases_that_end_early_are_detected() {
+    let fails = |seed| {
+        let plan = Plan::draw(seed);
+        let failure =
+            run_store(plan.into(), StoreRun { ignores_drift: true, ..StoreRun::default() }).failure;
+        failure.is_some_and(|failure| failure.detail.contains("early"))
+    };
+    assert!((0..100).any(fails));
+}
