@@ -173,7 +173,17 @@ mod tests {
     /// A failing seed can be watched: `driftless sim --run SEED`, or in the page.
     #[test]
     fn all_actions_work_at_any_time() {
-        for seed in 0..SEEDS {
+        check_runs(0..16);
+    }
+
+    #[test]
+    #[ignore = "long: .ci/run runs it"]
+    fn all_actions_work_in_many_runs() {
+        check_runs(16..SEEDS);
+    }
+
+    fn check_runs(seeds: std::ops::Range<u32>) {
+        for seed in seeds {
             let run = Run::draw(seed);
             let world = run.evaluate(&[]).unwrap_or_else(|error| panic!("seed {seed}: {error}"));
             let Recorder { steps, start, .. } = &world.recorder;
@@ -200,6 +210,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long: .ci/run runs it"]
     fn a_longer_run_has_the_same_steps_and_more() {
         for seed in 0..20 {
             let mut run = Run::draw(seed);

@@ -35,7 +35,8 @@ fn all(start: &State, key: fn(&mut Symmetry, &State) -> u64) -> BTreeSet<u64> {
 }
 
 #[test]
-fn the_deep_search_reaches_all_members_and_histories() {
+#[ignore = "long: .ci/run runs it"]
+fn the_deep_search_reaches_all_members_and_histories_in_ci() {
     for scene in small_scenes().chain([small_with_redelivery()]) {
         let right = scene.with_mutation(None);
         let (found, all) = (deep::visited(&right), all(&right, Symmetry::fingerprint));

@@ -32,7 +32,8 @@ fn two_elections_and_a_repeated_message() {
 }
 
 #[test]
-fn one_leader_a_proposal_a_crash_and_a_repeated_message() {
+#[ignore = "long: .ci/run runs it"]
+fn one_leader_a_proposal_a_crash_and_a_repeated_message_in_ci() {
     let bounds = Bounds { term_max: 1, elections: 1, ..BOUNDS };
     let bounds = Bounds { proposals: 1, crashes: 1, redeliveries: 1, ..bounds };
     let situations = [COMMITTED, COMMITTED_EARLY, WRITE_LOST, REJECTED, PROPOSED];

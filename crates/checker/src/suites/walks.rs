@@ -296,7 +296,8 @@ fn walks(profile: Profile, seeds: std::ops::Range<u64>, length: usize, situation
 }
 
 #[test]
-fn random_walks_of_five_members() {
+#[ignore = "long: .ci/run runs it"]
+fn random_walks_of_five_members_in_ci() {
     walks(Profile::Plain, 100..300, 1_500, SITUATIONS);
 }
 

@@ -49,6 +49,7 @@ fn assert_has_all_keys(cluster: &Cluster, name: &str) {
 
 /// Each of the three members has lost a different third of the entries, and all are stopped.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn members_repair_damaged_entries_from_each_other() {
     let mut cluster = Cluster::of_three();
     for key in 0..KEYS {

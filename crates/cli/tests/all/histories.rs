@@ -52,6 +52,7 @@ fn a_member_that_etcd_has_removed_stays_out_after_a_migration_and_after_a_rollba
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_member_whose_copy_was_put_back_neither_elects_nor_joins_a_leftover_one() {
     for has_migrated in [false, true] {
         if !has_etcd() {
@@ -172,6 +173,7 @@ fn a_hand_back_warns_of_a_restore_that_has_kept_the_cluster_id() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_member_that_waits_is_not_replaced_and_its_metrics_port_serves_no_keys() {
     if !has_etcd() {
         return;

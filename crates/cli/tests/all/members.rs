@@ -414,6 +414,7 @@ fn an_added_member_has_its_name_before_it_starts() {
 
 /// The only voter leads while it still loads the snapshot that says why the learner was added.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_restart_of_the_leader_promotes_no_learner() {
     let mut cluster = Cluster::of(5);
     let options = ["--snapshot-count=100", "--max-learners=2", "--strict-reconfig-check=false"];

@@ -210,6 +210,7 @@ async fn previous_values_count_in_the_size_of_a_response() {
 }
 
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn unread_ranges_add_little_and_others_are_served() {
     let member = Member::start();
     let reader = member.connect().await;
@@ -237,6 +238,7 @@ async fn unread_ranges_add_little_and_others_are_served() {
 
 /// The client asks for 2 GB, and reads nothing until the member has stopped executing its writes.
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn unread_responses_of_writes_stay_within_the_formula_and_all_arrive() {
     use pb::request_op::Request::{RequestPut, RequestRange};
     let member = Member::start();

@@ -16,11 +16,13 @@ const WRONG_ADVICE: [&str; 6] = ["remove", "replace", "delete", "empty", "recove
 const OF_THE_MACHINE: [&str; 4] = ["little-cpu", "slow-disk", "slow-network", "unstable"];
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn status_follows_a_migration_and_a_rollback() {
     walk(false);
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn status_follows_a_migration_and_a_rollback_with_tls() {
     walk(true);
 }

@@ -61,6 +61,7 @@ fn with_failed_transfer(has_wal_dir: bool) -> Migration {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn the_donor_is_handed_back_first_and_etcd_serves_with_it_or_without_it() {
     for (has_wal_dir, first) in [(false, ["n2", "n1"]), (true, ["n1", "n3"])] {
         if !has_etcd() {
@@ -122,6 +123,7 @@ fn a_member_that_was_handed_back_rejoins_and_an_empty_one_is_refused() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_restored_member_neither_joins_nor_elects_a_member_from_before_the_restore() {
     if !has_etcd() {
         return;
@@ -250,6 +252,7 @@ fn left_by_the_release(situation: &str) -> Migration {
 
 /// One after the other, because their members have the same ports.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn migrations_that_release_0_1_3_has_left_are_finished_and_rolled_back() {
     for situation in ["voted", "created", "stranded"] {
         let mut migration = left_by_the_release(situation);

@@ -266,6 +266,7 @@ fn remove(directory: &Path) {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn members_recover_from_deleted_directories() {
     if driftless_harness::skip_without_linux("`up` finds the deleted files in /proc") {
         return;

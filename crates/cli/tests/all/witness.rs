@@ -60,6 +60,7 @@ fn write(cluster: &Cluster, from: u32, until: u32) {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_witness_reports_its_role_and_stores_no_data() {
     let mut cluster = cluster();
     write(&cluster, 0, 5);

@@ -264,6 +264,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "long: .ci/run runs it"]
     fn after_a_power_failure_or_a_full_disk_the_member_is_whole_or_marked_as_incomplete() {
         let calls = (0..10_000).find(|calls| create_with(|disk| disk.power_cut_after(*calls)));
         let sizes = (0..1_000).map(|step| step * step * 500);

@@ -48,9 +48,19 @@ fn check_events(reader: &Reader, model: &Model, context: &str) {
 
 #[test]
 fn random_histories_match_the_model() {
+    compare_histories(3);
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn many_random_histories_match_the_model() {
+    compare_histories(30);
+}
+
+fn compare_histories(hundreds: usize) {
     let (mut applied, mut refused, mut compactions, mut evicted_reads) = (0, 0, 0, 0);
     let mut loads = 0;
-    for seed in 0..3_000 {
+    for seed in 0..100 * hundreds as u64 {
         let mut random = Random(seed);
         // With small segments a history spans several, which are freed while it runs.
         let segment_bytes = random.pick(&[96, 256, 4096]);
@@ -112,11 +122,11 @@ fn random_histories_match_the_model() {
         }
         check_events(&reader, &model, &context);
     }
-    assert!(evicted_reads > 10_000, "{evicted_reads} reads of evicted values");
-    assert!(loads > 500, "{loads} segments were loaded from snapshots");
-    assert!(applied > 30_000, "{applied} were applied");
-    assert!(refused > 3_000, "{refused} were refused");
-    assert!(compactions > 500, "{compactions} compactions");
+    assert!(evicted_reads > 334 * hundreds, "{evicted_reads} reads of evicted values");
+    assert!(loads > 17 * hundreds, "{loads} segments were loaded from snapshots");
+    assert!(applied > 1_000 * hundreds, "{applied} were applied");
+    assert!(refused > 100 * hundreds, "{refused} were refused");
+    assert!(compactions > 17 * hundreds, "{compactions} compactions");
 }
 
 #[test]

@@ -89,6 +89,7 @@ fn check(random: &mut Random, reader: &Reader, model: &Model, context: &str) {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn counts_queues_and_events_of_ranges_match_the_model() {
     for seed in 0..12 {
         let mut random = Random(seed);

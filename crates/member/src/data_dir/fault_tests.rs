@@ -200,6 +200,7 @@ fn interrupt_everywhere(plan: Plan, has_wal_dir: bool) {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_takeover_keeps_its_promises_and_can_be_completed() {
     interrupt_everywhere(Plan::TakeOver, false);
     interrupt_everywhere(Plan::TakeOver, true);
@@ -212,6 +213,7 @@ fn etcd_starts_only_with_all_its_files_while_a_fence_is_removed() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn etcd_starts_only_with_all_new_files_during_a_hand_back() {
     interrupt_everywhere(Plan::HandBack, false);
     interrupt_everywhere(Plan::HandBack, true);

@@ -375,7 +375,13 @@ fn run_seeds(seeds: std::ops::Range<u64>) {
 
 #[test]
 fn no_sequence_of_commands_mistakes_and_crashes_loses_a_write_or_strands_the_operator() {
-    run_seeds(0..200);
+    run_seeds(0..10);
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn no_further_sequence_loses_a_write_or_strands_the_operator() {
+    run_seeds(10..200);
 }
 
 /// `cargo test -p driftless-member -- --ignored suites::`.

@@ -126,6 +126,7 @@ fn copies_of(content: &str) -> usize {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn an_interrupted_restore_can_be_finished_or_undone() {
     for files in [&OLD_FILES[..], &RELEASED_FILES, &[]] {
         let (machine, old) = (Machine::with(files), vec!["old".to_owned(); files.len()]);
@@ -147,6 +148,7 @@ fn an_interrupted_restore_can_be_finished_or_undone() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn an_interrupted_undo_keeps_both_states_and_never_returns_to_an_earlier_one() {
     let machine = Machine::with(&OLD_FILES);
     let serve = |label: &str| {

@@ -46,6 +46,7 @@ fn invalid_runs_are_refused() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn runs_with_too_much_in_them_end_in_time() {
     let busy = json!({
         "servers": vec![json!({}); 9], "heartbeat": 1, "electionTimeout": [2, 3], "latency": [0, 0], "diskWrite": 0,

@@ -81,6 +81,7 @@ fn each_scene_has_its_texts() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn each_task_is_solved_by_its_steps_and_not_by_waiting() {
     for scene in scenes() {
         let (id, mut run) = (&scene["id"], scene["run"].clone());
@@ -134,6 +135,7 @@ fn an_isolated_leader_answers_nothing_wrong() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn only_broken_rules_break_a_property() {
     let broken = json!({ "event": { "type": "broken" } });
     for scene in scenes() {

@@ -195,6 +195,7 @@ async fn a_slow_snapshot_ends_only_when_it_keeps_a_full_store_from_being_compact
 
 /// One connection, like that of a proxy, leaves more unread than the budget has.
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn memory_is_taken_from_stalled_reads_and_never_from_writes() {
     let write_timeout = Duration::MAX;
     let connections = ConnectionLimits { write_timeout, ..ConnectionLimits::default() };
@@ -340,6 +341,7 @@ async fn writes_continue_while_a_watcher_falls_behind() {
 }
 
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn our_client_keeps_its_connection_while_many_small_events_are_unread() {
     const EVENTS: usize = 12_000;
     let server = start().await;

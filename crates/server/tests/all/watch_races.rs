@@ -113,6 +113,7 @@ async fn a_large_revision_is_complete_before_the_next_one() {
 /// A revision reaches the first stream long before the last watcher of the second one. A client resumes
 /// after the revision of a progress response, so an earlier one would repeat events.
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn progress_is_not_before_an_event_that_was_sent() {
     const LAST: i64 = 1_500;
     let server = start_with(Limits::default(), ConnectionLimits::default()).await;

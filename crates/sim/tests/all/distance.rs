@@ -104,6 +104,7 @@ fn run_at(distance: Distance, plan: &Plan, clients: Clients) -> (Timeline, RunRe
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn simulations_of_distant_members_succeed() {
     // The commands are too small to fill a narrow link, so the snapshots must do that.
     let verdict =
@@ -199,6 +200,7 @@ fn a_follower_receives_a_snapshot_over_a_narrow_link_and_the_leader_stays() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn most_leaders_survive_a_second_of_heavy_loss_and_the_others_are_replaced_soon() {
     let (mut lost, mut late) = (0, Vec::new());
     for number in 0..100 {

@@ -41,14 +41,14 @@ fn campaign(seeds: Range<u64>) -> RunReport {
 
 #[test]
 fn groups_are_created_moved_and_deleted_under_faults() {
-    let missing = missing_on_hosts(&campaign(0..12));
+    let missing = missing_on_hosts(&campaign(0..3));
     assert!(!missing.iter().any(|text| text.starts_with("a group was")), "{missing:?}");
 }
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn every_situation_of_hosts_occurs() {
-    let report = campaign(12..100);
+    let report = campaign(3..100);
     assert_eq!(missing_on_hosts(&report), [""; 0]);
     for situation in [
         Situation::Replaced,
@@ -72,6 +72,7 @@ fn a_seed_of_hosts_always_gives_the_same_run() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_failing_seed_of_hosts_is_shrunk() {
     let without_syncs = |seed| {
         let mut scenario = Scenario::draw(seed);
@@ -89,6 +90,7 @@ fn a_failing_seed_of_hosts_is_shrunk() {
 /// An idle leader refused the re-admission until its followers had answered, and was idle again when the member
 /// made its next attempt. Between distant hosts, the first attempts come too early, and the later ones are rare.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn idle_groups_readmit_the_members_of_a_host_with_a_new_disk() {
     let fault = Fault::WipeDisk { target: Target::Member(3), is_replacement: true };
     for number in 0..6 {

@@ -36,6 +36,7 @@ fn count(report: &RunReport, words: &str) -> u64 {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn new_members_become_voters_under_all_faults() {
     let report = run(0..40);
     assert!(count(&report, "became a voter") >= 80, "{report}");

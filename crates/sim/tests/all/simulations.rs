@@ -49,6 +49,7 @@ fn the_event_log_does_not_change_a_run() {
 
 /// Under all faults, each request to the application on the leader is answered by its deadline.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn applications_ask_the_leader() {
     let mut report = RunReport::default();
     for seed in 0..60 {
@@ -63,6 +64,7 @@ fn applications_ask_the_leader() {
 /// is elected and serves reads, writes are refused, and where a snapshot fits, the log frees
 /// space by itself.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn elections_and_reads_work_on_full_disks() {
     let mut report = RunReport::default();
     for seed in 0..60 {
@@ -99,6 +101,7 @@ fn elections_and_reads_work_on_full_disks() {
 /// The leader's own log and snapshots fill its disk, and the others have space: one of them becomes
 /// the leader, with little effect on clients.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_full_disk_of_the_leader_does_not_block_clients() {
     let mut report = RunReport::default();
     for seed in 0..40 {

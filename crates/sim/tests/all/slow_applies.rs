@@ -18,6 +18,7 @@ impl Observer for HasHandedOver {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn simulations_with_blocked_state_machines_succeed() {
     let mut has_handed_over = HasHandedOver(false);
     for seed in 900_000_000..900_000_030 {

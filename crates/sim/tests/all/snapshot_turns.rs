@@ -95,6 +95,7 @@ fn run(plan: Plan) -> Timeline {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_quorum_is_free_of_snapshots_unless_the_log_has_doubled() {
     const EVERY: u64 = 150;
     let (mut in_turn, mut overdue) = (0, 0);
@@ -117,12 +118,14 @@ fn a_quorum_is_free_of_snapshots_unless_the_log_has_doubled() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn simulations_with_slow_snapshots_succeed() {
     let plans = (SLOW_SNAPSHOTS..SLOW_SNAPSHOTS + 30).map(Plan::draw);
     assert!(plans.map(|plan| run(plan).snapshots.len()).sum::<usize>() > 100);
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_leader_with_a_stalled_disk_hands_over_only_if_a_quorum_of_others_works() {
     for seed in 0..12 {
         let (at_us, for_us) = (5 * SECOND, 700 * MILLI + seed * 200 * MILLI);

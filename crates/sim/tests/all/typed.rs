@@ -150,6 +150,7 @@ fn has_true_clocks(seed: u64) -> bool {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn timers_fire_once_and_never_early_with_faults_and_wrong_wall_clocks() {
     static FIRED: AtomicU64 = AtomicU64::new(0);
     for seed in 0..70 {
@@ -210,6 +211,7 @@ fn commands_are_admitted_and_replies_are_decoded_as_in_a_real_member() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn large_replies_change_neither_the_commands_that_are_applied_nor_their_replies() {
     simulate(
         0..20,

@@ -157,12 +157,19 @@ fn visit_everywhere(scope: Scope, budget: Budget) {
 
 #[test]
 fn no_walk_loses_a_write_or_strands_the_operator() {
-    walk_everywhere(Scope::Everything, 0..1000).unwrap();
+    walk_everywhere(Scope::Everything, 0..200).unwrap();
 }
 
 #[test]
 fn no_walk_with_a_fork_or_with_changes_of_members_loses_a_write_or_strands_the_operator() {
-    walk_everywhere(Scope::Forks, 0..2000).unwrap();
+    walk_everywhere(Scope::Forks, 0..200).unwrap();
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn no_further_walk_loses_a_write_or_strands_the_operator() {
+    walk_everywhere(Scope::Forks, 200..2000).unwrap();
+    walk_everywhere(Scope::Everything, 200..1000).unwrap();
 }
 
 #[test]
@@ -198,6 +205,7 @@ fn no_state_after_a_detour_loses_a_write_or_strands_the_operator() {
 
 /// These searches find nothing with all guards.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn the_search_finds_a_violation_without_each_guard() {
     for guard in ALL {
         REMOVED.set(Some(*guard));

@@ -41,6 +41,7 @@ fn spoil(store: &mut Store, number: u64) {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_fault_in_the_state_of_a_member_is_found_and_healed() {
     let mut events = ["is changed", "is kept in", "of the majority again", "no majority agrees"]
         .map(|words| (words, 0));

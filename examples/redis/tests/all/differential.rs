@@ -167,6 +167,7 @@ fn compare_generated(seeds: std::ops::Range<u64>) {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn generated_commands_get_the_replies_of_redis() {
     compare_generated(0..2);
 }
@@ -270,6 +271,7 @@ fn scripts_get_the_replies_of_redis() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn generated_patterns_match_as_in_lua() {
     const SCRIPT: &str = "
         local function all(work, ...)
@@ -323,6 +325,7 @@ fn compare_scripts(mut script: impl FnMut(&mut Random) -> String) {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn generated_expressions_keep_their_meaning_when_operands_are_counted() {
     fn expression(random: &mut Random, depth: u32) -> String {
         let forms = "@+@|@ - @|@*@|@/2|@%3|@^2|@ .. 1|- @|(@)|f(@, @)|t[1]|t.x|#t|f{@}[1]|f'5'|(@<@ and 1 or @)\
@@ -342,6 +345,7 @@ fn generated_expressions_keep_their_meaning_when_operands_are_counted() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn generated_calls_of_bit_and_struct_get_the_results_of_redis() {
     compare_scripts(|random| {
         let mut some = |choices: &str, count, separator| {

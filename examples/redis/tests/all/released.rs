@@ -34,6 +34,7 @@ fn check_release(release: &str, write: [&str; 2], undo: [&str; 2]) {
 
 /// These scripts have failed at `LPUSH`, at `bit` and at both limits, and have stored how far they came.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn the_scripts_in_a_log_of_c6999dd3_are_replayed_as_they_ran() {
     let _held = hold_peer_ports(27514);
     let released = Released::unpack("c6999dd3-scripts", 27514);

@@ -19,6 +19,7 @@ fn check(cases: &[(&str, &str)]) {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_script_cannot_outlast_its_instructions() {
     let scripts = [
         "while true do end",
@@ -40,6 +41,7 @@ fn a_script_cannot_outlast_its_instructions() {
 
 /// Each statement would take about a millisecond, and its loop hours, if it counted as a few instructions.
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn the_limit_counts_the_sizes_of_operands() {
     let statements = "
         local x = s < z | local x = s >= z | local x = s + 1 | local x = 1 ^ s | local x = -s
@@ -152,6 +154,7 @@ fn time_and_random_numbers_come_from_the_log() {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn only_loaded_scripts_are_kept_for_ever() {
     let cluster = Cluster::start();
     let mut client = cluster.client(1);

@@ -29,6 +29,7 @@ fn command(random: &mut Random) -> Command {
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn members_agree_under_faults() {
     driftless_sim::simulate(0..4, command, Store::is_consistent).unwrap();
 }

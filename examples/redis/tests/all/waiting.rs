@@ -109,6 +109,7 @@ fn waiting_clients_continue_through_a_failover_unless_their_member_is_cut_off() 
 }
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn a_subscriber_gets_the_messages_of_all_members_in_order_until_it_is_too_slow() {
     let cluster = Cluster::start();
     let [mut fast, mut slow] = [2, 2].map(|id| cluster.client(id));

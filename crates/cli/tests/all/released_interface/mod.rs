@@ -18,6 +18,7 @@ use std::process::Command;
 const PROGRAM_VARIABLE: &str = "DRIFTLESS_TEST_PROGRAM";
 
 #[test]
+#[ignore = "long: .ci/run runs it"]
 fn the_program_has_all_released_flags_variables_metrics_and_json_fields() {
     if driftless_harness::skip_without_linux("the records were made on Linux") {
         return;

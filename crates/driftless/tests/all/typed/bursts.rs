@@ -42,6 +42,7 @@ impl Queries for Pages {
 }
 
 #[tokio::test]
+#[ignore = "long: .ci/run runs it"]
 async fn each_call_of_a_burst_gets_its_reply_or_has_no_effect() {
     let members = Members::new(1);
     let member =
