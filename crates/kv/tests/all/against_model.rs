@@ -57,10 +57,10 @@ fn many_random_histories_match_the_model() {
     compare_histories(30);
 }
 
-fn compare_histories(hundreds: usize) {
+fn compare_histories(hundreds: u64) {
     let (mut applied, mut refused, mut compactions, mut evicted_reads) = (0, 0, 0, 0);
     let mut loads = 0;
-    for seed in 0..100 * hundreds as u64 {
+    for seed in 0..100 * hundreds {
         let mut random = Random(seed);
         // With small segments a history spans several, which are freed while it runs.
         let segment_bytes = random.pick(&[96, 256, 4096]);
@@ -122,7 +122,7 @@ fn compare_histories(hundreds: usize) {
         }
         check_events(&reader, &model, &context);
     }
-    assert!(evicted_reads > 334 * hundreds, "{evicted_reads} reads of evicted values");
+    assert!(evicted_reads as u64 > 334 * hundreds, "{evicted_reads} reads of evicted values");
     assert!(loads > 17 * hundreds, "{loads} segments were loaded from snapshots");
     assert!(applied > 1_000 * hundreds, "{applied} were applied");
     assert!(refused > 100 * hundreds, "{refused} were refused");
