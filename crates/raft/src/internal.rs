@@ -3,7 +3,7 @@
 use crate::message::Message;
 use crate::raft::Raft;
 use crate::rpc::is_well_formed;
-use crate::types::{NodeId, Round, Time};
+use crate::types::{NodeId, Promotion, Round, Time};
 
 /// Sets the peers that the driver can send to. A leader then quiesces without the others, so the driver
 /// must end the quiescence when it reaches one of them.
@@ -14,6 +14,11 @@ pub fn set_connected(raft: &mut Raft, peers: impl Iterator<Item = NodeId>) {
 /// Sets the peers whose programs are too old to apply the log. They are about to stop, so only a forced change promotes them.
 pub fn set_too_old(raft: &mut Raft, peers: impl Iterator<Item = NodeId>) {
     raft.server.too_old = peers.collect();
+}
+
+/// Sets which learners a leader promotes by itself.
+pub fn set_promotion(raft: &mut Raft, promotion: Promotion) {
+    raft.server.config.promotion = promotion;
 }
 
 /// The driver uses TCP, which doubles its pause after each lost packet. So a connection can be silent for twice as long

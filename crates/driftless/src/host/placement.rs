@@ -102,7 +102,7 @@ impl Host {
             return Ok(plan);
         }
         Err(GroupError::Incomplete(format!(
-            "some groups have not moved:\n{}",
+            "some groups have not moved:\n{}Moves that have begun stay ordered: repair or drain the hosts that they wait for",
             summarise(&failures)
         )))
     }

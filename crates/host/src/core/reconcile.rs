@@ -143,7 +143,7 @@ impl HostCore {
             if let Some(placement) = wanted {
                 self.placements.place(group, placement, &mut self.shared);
             }
-        } else if self.is_moving(group)
+        } else if self.directory().read(|state| state.is_moving(group))
             && let Some(turn) = self.turn_of(group)
         {
             turn.member.request_duty_check(turn.shared);
@@ -158,11 +158,6 @@ impl HostCore {
             self.abandoned_batches.extend(member.applying_in().map(|slot| (slot, self.shared.now)));
         }
         self.placements.erase(group, started, &mut self.shared);
-    }
-
-    fn is_moving(&self, group: GroupId) -> bool {
-        self.directory()
-            .read(|state| state.group(group).is_ok_and(|record| record.moving.is_some()))
     }
 
     /// Tells the other hosts and the application how far the directory is in effect.

@@ -144,6 +144,10 @@ impl State {
         self.retired.contains(&host)
     }
 
+    pub(crate) fn is_moving(&self, group: GroupId) -> bool {
+        self.group(group).is_ok_and(|record| record.moving.is_some())
+    }
+
     /// The record of a group that exists.
     pub fn group(&self, group: GroupId) -> Result<&GroupRecord, Reply> {
         match self.groups.get(&group) {

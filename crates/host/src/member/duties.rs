@@ -81,6 +81,7 @@ impl Duties {
         if !is_confirmed && !is_due {
             return None;
         }
+        node.set_moving(shared.directory.read(|state| state.is_moving(self.group)));
         if self.must_continue_alone(node, shared) {
             // A full disk may keep the node from doing so.
             self.stage = Stage::CheckAt(shared.now.after(shared.election_timeout_us()));
@@ -99,7 +100,9 @@ impl Duties {
                 });
                 self.ask(Operation::Propose(command.after_recoveries(recoveries)), shared);
             }
-            Some(Duty::Change(change)) if !probe_promoted(node, &change.changes, actions) => {
+            Some(Duty::Change(change))
+                if !probe_promoted(shared.now, node, &change.changes, actions) =>
+            {
                 self.retry_later(shared);
             }
             Some(Duty::Change(_)) if !is_confirmed => self.ask(Operation::ReadBarrier, shared),
@@ -150,12 +153,17 @@ impl Duties {
     }
 }
 
-/// Whether all learners that `changes` promote have shown that they work. The others are asked.
-fn probe_promoted(leader: &mut Node, changes: &[Change], actions: &mut Vec<Action>) -> bool {
+/// Whether all learners that `changes` promote have shown that they work.
+fn probe_promoted(
+    now: Time,
+    leader: &mut Node,
+    changes: &[Change],
+    actions: &mut Vec<Action>,
+) -> bool {
     let mut all_work = true;
     for change in changes {
         if let Change::Promote(learner) = *change {
-            all_work &= leader.probe_learner(learner, actions);
+            all_work &= leader.probe_learner(now, learner, actions);
         }
     }
     all_work

@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// An obstacle may last this long. An election or the restart of a host usually takes less time.
 const PATIENCE_US: u64 = 20_000_000;
+/// A new member may apply nothing for this long. It looks the same while it loads a large snapshot.
+const STANDSTILL_US: u64 = 300_000_000;
 
 /// The moves of a drain or of rebalancing. Nothing of it is stored: after an interruption, a new plan has the rest.
 #[derive(Debug)]
@@ -33,6 +35,8 @@ struct PlannedMove {
     applied: Option<Index>,
     /// The obstacle in the last survey, and since when all surveys have shown one.
     obstacle: Option<(String, Time)>,
+    /// The new member that has applied the least of its entries, how far it has come, and since when.
+    slowest: Option<(NodeId, Index, Time)>,
 }
 
 impl Moves {
@@ -43,7 +47,7 @@ impl Moves {
             let from = plan.origins[group].clone();
             remaining.insert(
                 *group,
-                PlannedMove { from, to: to.clone(), applied: None, obstacle: None },
+                PlannedMove { from, to: to.clone(), applied: None, obstacle: None, slowest: None },
             );
         }
         let mut moves = Self {
@@ -91,11 +95,11 @@ impl Moves {
                 continue;
             };
             let since = planned.obstacle.take().map_or(now, |(_, since)| since);
-            let is_as_planned = record
-                .hosts()
-                .iter()
-                .all(|host| planned.from.contains(host) || planned.to.contains(host));
-            match planned.check(group, survey) {
+            let is_as_planned = [&planned.from, &planned.to].contains(&&record.future_hosts());
+            match planned
+                .check(group, survey)
+                .and_then(|()| planned.check_new_members(group, survey, now))
+            {
                 _ if !is_as_planned => {
                     ended.push((group, Err("its hosts have changed meanwhile".into())));
                 }
@@ -130,6 +134,32 @@ impl Moves {
 }
 
 impl PlannedMove {
+    /// Fails if a new member has long had entries that it does not apply.
+    fn check_new_members(
+        &mut self,
+        group: GroupId,
+        survey: &Survey,
+        now: Time,
+    ) -> Result<(), String> {
+        let behind = survey.running(group).filter(|(id, member)| {
+            self.to.contains(&host_of(*id))
+                && !member.log.membership().is_voter(*id)
+                && member.applied < member.log.committed().index
+        });
+        let before = self.slowest.take();
+        let Some((applied, id)) = behind.map(|(id, member)| (member.applied, id)).min() else {
+            return Ok(());
+        };
+        let since = before
+            .filter(|(was, at, _)| *was == id && *at == applied)
+            .map_or(now, |(.., since)| since);
+        self.slowest = Some((id, applied, since));
+        if now.since(since) < STANDSTILL_US {
+            return Ok(());
+        }
+        Err(format!("its new member on host {} does not apply commands", host_of(id).0))
+    }
+
     /// Fails with an obstacle.
     fn check(&mut self, group: GroupId, survey: &Survey) -> Result<(), String> {
         let leader = survey.serving_leader(group).ok_or(NO_LEADER)?;

@@ -19,7 +19,7 @@ pub struct MovePlan {
     pub moves: BTreeMap<GroupId, BTreeSet<NodeId>>,
     /// The groups that cannot move, with the reasons. The texts are for people, and may change.
     pub left_alone: BTreeMap<GroupId, String>,
-    /// The present hosts of each group that moves.
+    /// The hosts that each of these groups would have without this plan.
     pub(super) origins: BTreeMap<GroupId, Hosts>,
     /// The hosts that get no members, each with a sentence about it.
     avoided: Vec<String>,
@@ -83,6 +83,8 @@ impl Survey {
         for (group, record) in self.directory.groups() {
             match self.check_movable(group, record) {
                 Ok(()) => _ = groups.insert(group, record.future_hosts()),
+                // Its move has to end, or to fail.
+                Err(_) if record.moving.is_some() => plan.add(group, record, record.future_hosts()),
                 Err(why) => _ = plan.left_alone.insert(group, why),
             }
         }
@@ -219,7 +221,7 @@ impl Survey {
 
 impl MovePlan {
     fn add(&mut self, group: GroupId, record: &GroupRecord, hosts: Hosts) {
-        self.origins.insert(group, record.hosts());
+        self.origins.insert(group, record.future_hosts());
         self.moves.insert(group, hosts);
     }
 }
@@ -229,8 +231,11 @@ impl fmt::Display for MovePlan {
         writeln!(f, "Groups that move: {}.", self.moves.len())?;
         let mut texts = BTreeMap::new();
         for (group, hosts) in &self.moves {
-            let from = name_hosts(self.origins.get(group).into_iter().flatten());
-            texts.insert(*group, format!("from {from} to {}", name_hosts(hosts)));
+            let from = match self.origins.get(group) {
+                Some(from) if from != hosts => format!("from {}", name_hosts(from)),
+                _ => "still moving".to_owned(),
+            };
+            texts.insert(*group, format!("{from} to {}", name_hosts(hosts)));
         }
         f.write_str(&summarise(&texts))?;
         if !self.left_alone.is_empty() {

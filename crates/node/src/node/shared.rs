@@ -6,7 +6,7 @@ use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, Report, StopReason};
 use crate::storage::commit_records::CommitRecords;
 use driftless_codec::internal::{ApplyProbe, PeerMessage};
-use driftless_raft::{Index, Input, Membership, Moment, NodeId, Zone};
+use driftless_raft::{Index, Input, Membership, Moment, NodeId, Promotion, Time, Zone};
 use std::collections::BTreeSet;
 
 /// The operations that a host of many groups needs.
@@ -68,9 +68,12 @@ pub trait SharedNode {
     /// cover them now.
     fn release_log(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) -> bool;
 
-    /// As leader: whether `learner` has stored and applied an entry that was committed after it had joined. If that is
-    /// not known yet, the learner is asked, and a later call has the answer.
-    fn probe_learner(&mut self, learner: NodeId, actions: &mut Vec<Action>) -> bool;
+    /// As leader: whether `learner` has recently stored and applied an entry that was committed after it had joined. Each
+    /// call also asks the learner, for a later call.
+    fn probe_learner(&mut self, now: Time, learner: NodeId, actions: &mut Vec<Action>) -> bool;
+
+    /// A move promotes its learners itself, so it suspends [`Promotion::All`].
+    fn set_moving(&mut self, is_moving: bool);
 
     /// The newest snapshot cannot be read, for this reason. The node saves another one.
     fn replace_snapshot(&mut self, why: String, actions: &mut Vec<Action>);
@@ -242,18 +245,22 @@ impl SharedNode for Node {
         can_save
     }
 
-    fn probe_learner(&mut self, learner: NodeId, actions: &mut Vec<Action>) -> bool {
+    fn probe_learner(&mut self, now: Time, learner: NodeId, actions: &mut Vec<Action>) -> bool {
         let Some(&connected_at) = self.peers.reached().get(&learner) else { return false };
-        let Some(target) = self.changes.probation.open_target(&self.raft, learner, connected_at)
-        else {
-            return true;
-        };
+        let target = self.changes.probation.target(now, &self.raft, learner, connected_at);
         self.peers.send_message(
             learner,
             &PeerMessage::ApplyProbe(ApplyProbe::Question(target)),
             actions,
         );
-        false
+        self.changes.probation.is_proven(now, learner)
+    }
+
+    fn set_moving(&mut self, is_moving: bool) {
+        if self.options.raft.promotion == Promotion::All {
+            let promotion = if is_moving { Promotion::Readmitted } else { Promotion::All };
+            driftless_raft::internal::set_promotion(&mut self.raft, promotion);
+        }
     }
 
     fn replace_snapshot(&mut self, why: String, actions: &mut Vec<Action>) {

@@ -53,7 +53,7 @@ impl Node {
                 }
             }
             ApplyProbe::Confirmation(last) => {
-                self.changes.probation.confirmed(peer, last);
+                self.changes.probation.confirmed(now, &self.raft, peer, last);
                 if self.raft.role() == Role::Leader
                     && self.applier.is_busy()
                     && last == self.applier.last_begun()

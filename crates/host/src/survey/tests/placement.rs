@@ -181,3 +181,24 @@ fn a_second_recovery_points_to_the_members_that_the_first_one_has_set_aside() {
         cluster.directory.apply(Command::Recovered(BROKEN).after_recoveries(1)).unwrap();
     }
 }
+
+#[test]
+fn repeated_rebalancing_fails_for_a_move_whose_new_member_is_down_or_blocked() {
+    for is_down in [true, false] {
+        let mut cluster = Cluster::new(4, &[1, 2, 3]);
+        cluster.directory.apply(Command::Move(BROKEN, ids(&[2, 3, 4]))).unwrap();
+        let learner = report(BROKEN, NodeId(4), &ids(&[1, 2, 3]), true, &mut Random::new(0));
+        cluster.host(4).members.extend(learner);
+        cluster.member(4, BROKEN).applied = Index(1);
+        cluster.reports.get_mut(&4).unwrap().take_if(|_| is_down);
+        let survey = cluster.survey();
+        let mut plan = survey.plan_rebalance();
+        plan.moves.retain(|group, _| *group == BROKEN);
+        let mut moves = Moves::new(&plan, 1, &survey, Time(0));
+        let minutes = (1..10).find(|minutes| {
+            moves.review(&survey, Time(minutes * 60_000_000));
+            moves.outcome().is_some_and(|failures| failures[&BROKEN].contains("host 4"))
+        });
+        assert_eq!(minutes, Some(if is_down { 1 } else { 6 }));
+    }
+}
