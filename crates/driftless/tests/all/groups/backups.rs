@@ -5,10 +5,11 @@ use super::{
 };
 use crate::support::recorder::Recorder;
 use crate::support::soon;
+use driftless::internal::{mark_as_replacement, mark_for_restore};
 use driftless::{Builder, GroupError, GroupId, LocalCluster, NodeId, Typed};
 use driftless_harness::{TIMEOUT, eventually_async};
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 #[tokio::test]
 async fn fewer_hosts_start_from_a_backup_with_its_timers_and_request_ids() {
@@ -111,4 +112,65 @@ async fn an_export_follows_a_link_and_replaces_no_special_file() {
     single.leader().await.export(&link).await.unwrap();
     assert!(link.is_symlink() && target.metadata().unwrap().len() > 0);
     assert!(single.leader().await.export(&socket).await.is_err());
+}
+
+#[tokio::test]
+async fn a_backup_replaces_a_damaged_snapshot_and_a_start_refuses_a_later_file() {
+    let old = Hosts::new(1);
+    let host = old.start(1);
+    create(&host, [7], &[1]).await;
+    add(&host, 7, 5).await;
+    let file = old.cluster.directory.path().join("backup");
+    host.export(&file).await.unwrap();
+    for entry in fs::read_dir(old.cluster.directory_of(1).join("snapshots")).unwrap() {
+        let path = entry.unwrap().path();
+        let mut bytes = fs::read(&path).unwrap();
+        let middle = bytes.len() / 2;
+        bytes[middle] ^= 1;
+        fs::write(path, bytes).unwrap();
+    }
+    host.export(&file).await.unwrap();
+    host.stop().await;
+    let host = old.start(1);
+    assert_eq!(count(&host, 7).await, 5);
+
+    let new = Hosts::new(1);
+    let directory = new.cluster.directory_of(1);
+    fs::create_dir_all(&directory).unwrap();
+    mark_for_restore(&directory, &file).unwrap();
+    let later = SystemTime::now() + Duration::from_secs(1_000);
+    fs::File::options().write(true).open(&file).unwrap().set_modified(later).unwrap();
+    let refusal = new.builder(1).start_host().unwrap_err().to_string();
+    assert!(refusal.contains("has changed since"), "{refusal}");
+    mark_for_restore(&directory, &file).unwrap();
+    let restored = new.start(1);
+    assert_eq!(count(&restored, 7).await, 5);
+    stop_all([host, restored]).await;
+}
+
+#[tokio::test]
+async fn an_import_into_a_group_whose_only_disk_was_replaced_is_refused() {
+    let cluster = Hosts::new(3);
+    let mut hosts = cluster.start_all();
+    create(&hosts[0], [0], &[1]).await;
+    add(&hosts[0], 0, 5).await;
+    let file = cluster.cluster.directory.path().join("export");
+    counter(&hosts[0], 0).await.export(&file).await.unwrap();
+    hosts[2].import_group(GroupId(1), ids(&[3]), &file).await.unwrap();
+
+    stop_all(hosts.pop()).await;
+    let directory = cluster.cluster.directory_of(3);
+    fs::remove_dir_all(&directory).unwrap();
+    fs::create_dir(&directory).unwrap();
+    mark_as_replacement(&directory).unwrap();
+    hosts.push(cluster.start(3));
+    super::health_where(&hosts[0], |it| {
+        it.to_string().contains("too many of its disks were replaced")
+    })
+    .await;
+    let refusal = hosts[2].import_group(GroupId(1), ids(&[3]), &file).await.unwrap_err();
+    assert!(refusal.to_string().contains("under another ID"), "{refusal}");
+    hosts[2].import_group(GroupId(2), ids(&[3]), &file).await.unwrap();
+    assert_eq!(count(&hosts[2], 2).await, 5);
+    stop_all(hosts).await;
 }

@@ -147,3 +147,27 @@ async fn the_host_names_the_id_of_a_member_and_refuses_one_that_cannot_run() {
     let called = reserved.with_timeout(Duration::MAX).call(Command::Add(1)).await;
     assert!(matches!(called, Err(CallError::Refused(_))), "{called:?}");
 }
+
+#[cfg(feature = "tls")]
+#[tokio::test]
+async fn an_expired_certificate_is_in_the_verdict_and_the_metrics() {
+    for (year, seconds) in [(2000, 946_684_800_u64), (2200, 7_258_118_400)] {
+        let hosts = super::Hosts::new(1);
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut parameters = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        parameters.not_after = rcgen::date_time_ymd(year, 1, 1);
+        let [certificate_file, key_file] =
+            ["crt", "key"].map(|name| hosts.cluster.directory.path().join(name));
+        std::fs::write(&certificate_file, parameters.self_signed(&key).unwrap().pem()).unwrap();
+        std::fs::write(&key_file, key.serialize_pem()).unwrap();
+        let options =
+            driftless::TlsOptions::mutual(&certificate_file, &key_file, &certificate_file);
+        let host = super::start(hosts.builder(1).tls(driftless::Tls::load(options).unwrap()));
+
+        let health = host.health().await.unwrap();
+        assert_eq!(health.to_string().contains("host 1 has an expired certificate"), year == 2000);
+        let line = format!("\ndriftless_certificate_expiry_timestamp_seconds {seconds}\n");
+        assert!(host.prometheus().await.unwrap().contains(&line));
+        host.stop().await;
+    }
+}

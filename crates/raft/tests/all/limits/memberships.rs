@@ -1,8 +1,9 @@
-//! Which memberships are reported to the driver when appends arrive.
+//! Which memberships are reported to the driver when appends arrive, and which learners are promoted.
 
-use crate::one_member::{BOB, Member, at, follower};
+use crate::one_member::{BOB, CAROL, ME, Member, at, elected, follower, heard_by, plain, stored};
 use driftless_raft::{
-    Effect, Index, Membership, MembershipEntry, Message, NodeId, Round, Term, TermRange,
+    Change, Config, Effect, Index, Input, Membership, MembershipEntry, Message, NodeId, Promotion,
+    Round, Term, TermRange, internal,
 };
 
 /// Sends the entries from 5 to `last`; entry 5 is a membership. Returns whether it is reported to
@@ -30,4 +31,23 @@ fn a_membership_that_is_received_twice_is_reported_once() {
     assert!(is_reported(&mut me, 6));
     assert!(!is_reported(&mut me, 8));
     assert_eq!(me.raft.last(), at(5, 8));
+}
+
+#[test]
+fn only_a_forced_change_promotes_a_learner_whose_program_is_too_old() {
+    for (is_too_old, forced) in [(false, false), (true, false), (true, true)] {
+        for promotion in [Promotion::ByHand, Promotion::All] {
+            let mut membership = Membership::of([ME, BOB]);
+            membership.learners.insert(CAROL);
+            let mut me = elected(Config { promotion, ..plain() }, membership);
+            internal::set_too_old(&mut me.raft, is_too_old.then_some(CAROL).into_iter());
+            me.use_permissions();
+            for peer in [BOB, CAROL] {
+                me.hear(peer, heard_by(1, internal::round(&me.raft).0));
+                me.hear(peer, stored(1, 1));
+            }
+            me.step(Input::ChangeMembership { changes: vec![Change::Promote(CAROL)], forced });
+            assert_eq!(me.raft.membership().is_voter(CAROL), !is_too_old || forced);
+        }
+    }
 }
