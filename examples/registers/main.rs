@@ -1,7 +1,7 @@
 //! For development: simulates a small state machine. `cargo run --release -p registers -- SEED`
 //! prints the event log of one simulation; without a seed it runs a hundred.
 
-#[path = "../../../crates/sim/tests/all/support/mod.rs"]
+#[path = "../../crates/sim/tests/all/support/mod.rs"]
 mod support;
 
 use driftless_sim::{RunReport, Scenario, World};
