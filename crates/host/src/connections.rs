@@ -15,7 +15,7 @@ mod tests;
 /// A connection may be silent for this many election timeouts. An active group does not wait that long,
 /// and a false alarm would wake all idle groups.
 const SILENT_TIMEOUTS: u64 = 2;
-/// A handshake includes two writes to disks.
+/// The limit until the first heartbeat. A handshake includes two writes to disks, and ends later at the other end.
 const HANDSHAKE_TIMEOUTS: u64 = 10;
 
 /// The open connections of a host.
@@ -56,6 +56,7 @@ pub(crate) struct Connection {
     heard_at: Time,
     /// The last heartbeat of the other end.
     theirs: HostHeartbeat,
+    has_heartbeat: bool,
     /// The size of the frames in each direction, without heartbeats.
     sent_bytes: u64,
     received_bytes: u64,
@@ -91,6 +92,7 @@ impl Connections {
             closing: BTreeSet::new(),
             heard_at: now,
             theirs: HostHeartbeat::default(),
+            has_heartbeat: false,
             sent_bytes: 0,
             received_bytes: 0,
             acknowledged_bytes: 0,
@@ -202,6 +204,7 @@ impl Connections {
         if let Some(connection) = self.all.get_mut(&link) {
             connection.heard_at = now;
             connection.theirs = heartbeat;
+            connection.has_heartbeat = true;
         }
     }
 
@@ -248,8 +251,11 @@ impl Connections {
                 // This process did not run, so heartbeats may be waiting in its sockets.
                 connection.heard_at = now;
             }
-            let timeouts =
-                if connection.host.is_some() { SILENT_TIMEOUTS } else { HANDSHAKE_TIMEOUTS };
+            let timeouts = if connection.host.is_some() && connection.has_heartbeat {
+                SILENT_TIMEOUTS
+            } else {
+                HANDSHAKE_TIMEOUTS
+            };
             if now.since(connection.heard_at) > timeouts * self.election_timeout_us {
                 silent.push(link);
             }

@@ -43,6 +43,7 @@ fn channels_need_a_dialled_connection_to_a_serving_host() {
 #[test]
 fn a_connection_is_silent_after_two_timeouts_in_which_this_process_ran() {
     let mut connections = after_handshake(Direction::Dialled);
+    connections.on_heartbeat(Time(0), LINK, SERVING);
     for now in [100, 5_000, 5_100, 5_200] {
         assert_eq!(connections.tick(Time(now), &mut Vec::new()), []);
     }
@@ -73,4 +74,13 @@ fn only_serving_hosts_hold_back_the_directory_index() {
     assert_eq!(connections.directory_index_of_all(), Index(9));
     connections.on_heartbeat(Time(0), LINK, SERVING);
     assert_eq!(connections.directory_index_of_all(), Index(5));
+}
+
+/// The accepting end gets its first heartbeat a round trip after its reply. Hosts behind slow links never connected.
+#[test]
+fn the_first_heartbeat_may_take_as_long_as_a_handshake() {
+    let mut connections = after_handshake(Direction::Accepted);
+    let closed_at = (0..20)
+        .find(|timeouts| !connections.tick(Time(100 * timeouts), &mut Vec::new()).is_empty());
+    assert_eq!(closed_at, Some(11));
 }
