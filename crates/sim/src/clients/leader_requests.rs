@@ -78,7 +78,12 @@ impl LeaderRequests {
         reply_to: ReplyTo,
     ) {
         let takes_us = self.random.below(REPLY_US_MAX);
-        let reply = Input::LeaderReply { group: self.group, to: reply_to, reply: request };
+        let reply = Input::LeaderReply {
+            group: self.group,
+            to: reply_to,
+            reply: request,
+            asked_at: cluster.now,
+        };
         cluster.after(takes_us, SimEvent::input(process, reply));
     }
 

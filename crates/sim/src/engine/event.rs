@@ -68,6 +68,7 @@ pub(crate) enum Input {
     LeaderReply {
         group: GroupId,
         to: ReplyTo,
+        asked_at: WorldTime,
         reply: Bytes,
     },
 }

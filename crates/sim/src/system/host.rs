@@ -42,7 +42,17 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
                 }
                 HostEvent::Member(group, MemberEvent::Request(request))
             }
-            Input::LeaderReply { group, to, reply } => {
+            Input::LeaderReply { group, to, reply, asked_at } => {
+                // The inbox of a member ends with it, so no reply reaches the next member of its group.
+                if self
+                    .cluster
+                    .host(process)
+                    .members
+                    .get(&group)
+                    .is_some_and(|member| member.started_at > asked_at)
+                {
+                    return Ok(());
+                }
                 HostEvent::Member(group, MemberEvent::LeaderReply(to, Ok(reply)))
             }
         };
