@@ -32,8 +32,8 @@ pub(super) enum IdleStage {
     Quiescing,
     /// One host was cut off at this time. The groups that have a quorum without it elect leaders.
     FailingOver(WorldTime),
-    /// No member works, although a host is cut off.
-    QuiescingWithoutHost,
+    /// No member works, although a host has been cut off since this time.
+    QuiescingWithoutHost(WorldTime),
     /// The host has returned at this time, and leads groups again.
     Returning(WorldTime),
 }
@@ -61,8 +61,8 @@ impl IdleStage {
                 }
                 *self = Self::FailingOver(cluster.now);
             }
-            Self::FailingOver(_) => *self = Self::QuiescingWithoutHost,
-            Self::QuiescingWithoutHost => {
+            Self::FailingOver(since) => *self = Self::QuiescingWithoutHost(*since),
+            Self::QuiescingWithoutHost(_) => {
                 cluster.reconnect_all();
                 *self = Self::Returning(cluster.now);
             }
@@ -84,7 +84,7 @@ impl IdleStage {
                 resources_freed(&system.cluster)
             }
             Self::FailingOver(_) => failed_over(&system.cluster),
-            Self::QuiescingWithoutHost => quiesced(&system.cluster, 0),
+            Self::QuiescingWithoutHost(since) => quiesced(&system.cluster, since),
             Self::Returning(since) => {
                 quiesced(&system.cluster, since)?;
                 converged(system)?;
@@ -103,7 +103,9 @@ fn quiesced(cluster: &Cluster<'_, impl StateMachine>, since: WorldTime) -> Condi
             group.0,
             describe_group(cluster, group)
         ))),
-        None => require(from >= since, Stall::Run, || "the host has only just returned.".into()),
+        None => {
+            require(from >= since, Stall::Run, || "the host has only just left or returned.".into())
+        }
     }
 }
 
