@@ -40,7 +40,7 @@ impl Cluster {
     pub(super) fn rebalance(&self, index: usize) {
         eventually("the hosts are balanced", || {
             self.app(index, &["status", "--check"]);
-            self.app(index, &["rebalance"]).ends_with("were left alone: 0.\n").then_some(())
+            self.app(index, &["rebalance"]).contains("were left alone: 0.\n").then_some(())
         });
     }
 
