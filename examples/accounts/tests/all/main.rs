@@ -95,7 +95,7 @@ async fn load(address: &str, shards: u64, waits: &mpsc::Sender<Duration>, stop: 
     callers.join_all().await;
 }
 
-/// `SHARDS=1000` runs it at the size of `docs/benchmarks/results.md`.
+/// `SHARDS=1000` runs it with that many groups. It prints the longest wait of each phase.
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn no_deposit_is_lost_or_repeated_while_the_cluster_grows_loses_a_zone_and_shrinks() {
