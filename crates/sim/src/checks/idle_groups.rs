@@ -19,6 +19,9 @@ use driftless_node::raft::{NodeId, Raft, Role};
 const QUIET_TIMEOUTS: u64 = 20;
 /// The first groups elect their leaders within this many election timeouts after the loss of a host.
 const FAILOVER_TIMEOUTS: u64 = 8;
+/// Two voters split their votes if their timers end within the time of one message. Between distant hosts, about every
+/// sixth election does, so they get this many further timeouts.
+const SPLIT_VOTE_TIMEOUTS: u64 = 8;
 /// With fewer groups, the spread of their leaders is a matter of chance.
 const SPREAD_GROUPS_MIN: usize = 40;
 /// The host that is cut off.
@@ -149,7 +152,9 @@ fn slot_of_snapshot(file_name: &str) -> Option<Slot> {
 fn failover_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
     let waking_max = cluster.host_settings.map_or(1, |settings| settings.waking_max);
     let waves = (cluster.workload_groups().len() / waking_max) as u64;
-    (FAILOVER_TIMEOUTS + waves) * longest_timeout_us(&cluster.plan)
+    let is_distant = cluster.plan.latency_us > cluster.plan.election_timeout_us / 25;
+    let split_votes = if is_distant { SPLIT_VOTE_TIMEOUTS } else { 0 };
+    (FAILOVER_TIMEOUTS + split_votes + waves) * longest_timeout_us(&cluster.plan)
 }
 
 fn failed_over(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
