@@ -126,7 +126,7 @@ pub(crate) fn hint_for_host(report: &Report) -> Option<&'static str> {
     )
 }
 
-/// The same for a member of a single group.
+/// The procedure, for the server log of a single member that refuses a new disk or is refused with one.
 pub(crate) fn hint(report: &Report) -> Option<&'static str> {
     is_about_disk(report).then_some(
         "a member that lost its disk must start on an empty directory, after `driftless app \

@@ -17,7 +17,7 @@ const VALID_TIMEOUTS: u64 = 4;
 #[derive(Debug, Default)]
 pub(crate) struct Probation(BTreeMap<NodeId, Trial>);
 
-/// It holds for one term and one link, because a learner that has restarted must apply its log again.
+/// A trial holds for one term and one link, because a learner that has restarted must apply its log again.
 #[derive(Debug)]
 struct Trial {
     term: Term,

@@ -77,8 +77,9 @@ impl fmt::Display for StopReason {
             ),
             Self::SnapshotUnusable(why) => write!(
                 f,
-                "the snapshot could not be loaded ({why}): restart this member with an empty data \
-                 directory, as a replacement for a lost disk; the other members continue without it"
+                "the snapshot could not be loaded ({why}): keep this member's data directory, \
+                 which may be the only copy. If the other members continue without it, restart it \
+                 with another, empty directory, as a replacement for a lost disk"
             ),
             Self::EntryDamaged(position) => write!(
                 f,
