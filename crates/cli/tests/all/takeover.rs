@@ -122,6 +122,10 @@ fn clients_keep_their_watches_leases_and_terms() {
     watch.expect("k0");
 
     migration.cluster.kill("n1");
+    // It may have been the leader, and etcd ends a watch that reconnects during its election.
+    for name in ["n2", "n3"] {
+        migration.etcdctl(name, &["get", "k0"]);
+    }
     let files = files_in(&migration.cluster.data_dir("n1"));
     let probes = format!("127.0.0.1:{}", reserve_port());
     migration.start("driftless", "n1", &[&format!("--listen-metrics-urls=http://{probes}")]);
