@@ -44,20 +44,25 @@ fn all_processes_of_a_command_end_before_the_lock_is_left() {
     if driftless_harness::skip_without_linux("other systems let no program adopt orphans") {
         return;
     }
-    let cluster = Cluster::of_three();
-    for is_lost in [true, false] {
-        let mut holder =
-            Process::spawn(with(&cluster, "lock", &["--ttl", "6", "l", "sh", "-c", JOB]));
-        let pids = [(); 3].map(|()| holder.expect("pid ")[4..].parse::<i32>().unwrap());
-        if is_lost {
-            cluster.exec(&["lease", "revoke", &keys(&cluster, "l/")[0][2..]]);
-        } else {
-            signal(holder.pid(), Signal::TERM);
+    driftless_harness::with_stretched_times(|stretch| {
+        let ttl = (6 * stretch).to_string();
+        let cluster = Cluster::of_three();
+        for is_lost in [true, false] {
+            let mut holder =
+                Process::spawn(with(&cluster, "lock", &["--ttl", &ttl, "l", "sh", "-c", JOB]));
+            let pids = [(); 3].map(|()| holder.expect("pid ")[4..].parse::<i32>().unwrap());
+            if is_lost {
+                cluster.exec(&["lease", "revoke", &keys(&cluster, "l/")[0][2..]]);
+            } else {
+                signal(holder.pid(), Signal::TERM);
+            }
+            crate::common::eventually("the holder ends", || {
+                (!is_alive(holder.pid())).then_some(())
+            });
+            assert_eq!(pids.map(is_alive), [false; 3]);
+            assert_eq!(holder.ended().code(), Some(if is_lost { 1 } else { 128 + 15 }));
         }
-        crate::common::eventually("the holder ends", || (!is_alive(holder.pid())).then_some(()));
-        assert_eq!(pids.map(is_alive), [false; 3]);
-        assert_eq!(holder.ended().code(), Some(if is_lost { 1 } else { 128 + 15 }));
-    }
+    });
 }
 
 #[test]
