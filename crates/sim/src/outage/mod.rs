@@ -10,7 +10,7 @@ mod steps;
 
 use crate::checks::hosted_groups::describe_group;
 use crate::checks::service::{
-    bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us,
+    bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us, service_stall,
 };
 use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
@@ -200,7 +200,7 @@ impl Outage {
                     clients.probe(cluster, replica, since, timeout_us)
                 };
                 served = served.and_then(|()| {
-                    require(has_served, Stall::Service, || {
+                    require(has_served, service_stall(cluster, group), || {
                         format!(
                             "{} does not answer.{}",
                             cluster.name(replica),
