@@ -71,7 +71,7 @@ impl Raft {
         let context = &mut Context { moment, effects };
         let before = self.leader_view();
         let only_replicates = matches!(input, Input::Sent { .. });
-        if ends_quiescence(&input) {
+        if self.role.wakes_up_for(&input) {
             self.role.wake_up(&self.server.config, moment);
         }
         if let Err(reason) = self.handle(context, input) {
@@ -276,19 +276,4 @@ struct LeaderView {
     role: Role,
     term: Term,
     leader: Option<NodeId>,
-}
-
-/// Whether the input is a request or an event that ends a quiescence. `Raft::receive` decides this
-/// for messages.
-fn ends_quiescence(input: &Input) -> bool {
-    !matches!(
-        input,
-        Input::Receive { .. }
-            | Input::Persisted { .. }
-            | Input::Sent { .. }
-            | Input::Wake
-            | Input::Promises { .. }
-            | Input::Located { .. }
-            | Input::Compacted { .. }
-    )
 }

@@ -261,7 +261,7 @@ impl Node {
                 self.changes.versions.mark_due();
                 self.peers.mark_due();
                 self.replication.reconnected(peer);
-                self.report_connected(moment, actions);
+                self.report_connected(moment, peer, actions);
                 self.storage.repair.request_now(moment.now);
                 if self.raft.leader() == Some(peer) {
                     self.requests.requeue_all();
@@ -277,7 +277,7 @@ impl Node {
                     self.sending_failed(moment, peer, term, why, actions);
                 }
                 self.step(moment, Input::Disconnected { peer }, actions);
-                self.report_connected(moment, actions);
+                self.report_connected(moment, peer, actions);
                 self.serve_reads(actions);
             }
         }

@@ -106,12 +106,20 @@ impl Node {
         self.sharing.pending_bytes_max().unwrap_or(self.options.pending_bytes_max)
     }
 
-    /// A link has opened or closed. A leader that has quiesced without a peer must now reach it.
-    pub(super) fn report_connected(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    /// The link to `peer` has opened or closed. A leader that has quiesced without a peer must now reach it.
+    pub(super) fn report_connected(
+        &mut self,
+        moment: Moment,
+        peer: NodeId,
+        actions: &mut Vec<Action>,
+    ) {
         if !self.sharing.is_alone() {
             let reached = self.peers.reached().keys().copied();
             driftless_raft::internal::set_connected(&mut self.raft, reached);
-            self.end_quiescence(moment, actions);
+            // The leader does not notice a link between two followers, so they must expect no heartbeat.
+            if self.raft.leader().is_some_and(|leader| leader == peer || leader == self.raft.id()) {
+                self.end_quiescence(moment, actions);
+            }
         }
     }
 }

@@ -7,10 +7,9 @@
 //! the leader ends the quiescence. A follower expects heartbeats again when it forwards a request,
 //! or when another member asks for its vote. So a leader that hangs is replaced after the next
 //! request, even if it is a request to a learner.
-//!
-//! [`Input::Disconnected`]: crate::Input::Disconnected
 
 use crate::context::Context;
+use crate::input::Input;
 use crate::message::Message;
 use crate::note::Note;
 use crate::progress::{Flow, Permission};
@@ -90,6 +89,27 @@ impl ServerState {
 }
 
 impl RoleState {
+    /// Whether the input ends a quiescence. `Raft::receive` decides this for messages.
+    pub(crate) fn wakes_up_for(&self, input: &Input) -> bool {
+        match (self, input) {
+            // The leader does not learn of a follower's own events, so it would send no heartbeat, and be deposed.
+            (Self::Follower(_), Input::DiskStalled | Input::DiskRecovered | Input::Paused) => false,
+            (Self::Follower(follower), Input::Disconnected { peer }) => {
+                follower.leader == Some(*peer)
+            }
+            _ => !matches!(
+                input,
+                Input::Receive { .. }
+                    | Input::Persisted { .. }
+                    | Input::Sent { .. }
+                    | Input::Wake
+                    | Input::Promises { .. }
+                    | Input::Located { .. }
+                    | Input::Compacted { .. }
+            ),
+        }
+    }
+
     /// Ends the quiescence, because of a request or another event. A leader sends heartbeats at
     /// once. A follower expects them again, and starts an election if none arrive.
     pub(crate) fn wake_up(&mut self, config: &Config, moment: Moment) {

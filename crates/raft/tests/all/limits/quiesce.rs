@@ -102,6 +102,26 @@ fn requests_and_lost_connections_wake_up_the_leader() {
     }
 }
 
+/// The leader does not learn of the other events, and stays silent. Two followers that woke up would depose it.
+#[test]
+fn a_follower_wakes_up_only_for_events_that_concern_its_leader() {
+    for (input, wakes) in [
+        (Input::Forwarded, true),
+        (Input::Read { id: ReadId(1), deadline: Time(u64::MAX) }, true),
+        (Input::Disconnected { peer: BOB }, true),
+        (Input::Disconnected { peer: CAROL }, false),
+        (Input::DiskStalled, false),
+        (Input::DiskRecovered, false),
+        (Input::Paused, false),
+    ] {
+        let mut me = started(config(), Restored::of(Membership::of([ME, BOB, CAROL])));
+        me.hear(BOB, append(1, at(0, 0), &[TermRange::new(1, 1, 1)], 1));
+        me.hear(BOB, Message::Quiesce { term: Term(1) });
+        me.step(input.clone());
+        assert_eq!(me.raft.deadline().is_some(), wakes, "{input:?}");
+    }
+}
+
 /// Writing a large snapshot takes longer than it takes a cluster to quiesce.
 #[test]
 fn a_local_snapshot_does_not_end_quiescence() {
