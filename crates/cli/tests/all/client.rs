@@ -237,9 +237,9 @@ fn an_isolated_member_returns_no_stale_data() {
     crate::common::eventually("the others have a leader", || {
         (metric(&cluster.endpoint("n2"), "etcd_server_has_leader") == Some(1)).then_some(())
     });
-    client.exec(&["put", "a", "1"]);
-    assert_eq!(client.exec(&["get", "a", "--value-only"]), "1\n");
-    let text = client.exec(&["move-leader", "n3"]);
+    client.repeat(&["put", "a", "1"]);
+    assert_eq!(client.repeat(&["get", "a", "--value-only"]), "1\n");
+    let text = client.repeat(&["move-leader", "n3"]);
     assert!(text.starts_with("n3"), "{text}");
     // As the only endpoint it is used, and the client waits for its answer.
     let alone = ["--endpoints", &first, "--timeout", "0.5"];

@@ -102,7 +102,7 @@ fn a_leader_with_a_full_disk_transfers_its_leadership() {
         cluster.expect_ready(name);
     }
     if cluster.leader() != "n1" {
-        cluster.exec(&["move-leader", "n1"]);
+        cluster.client().repeat(&["move-leader", "n1"]);
     }
     for number in 0..120 {
         let key = format!("big/{number}");

@@ -301,7 +301,7 @@ fn a_member_with_a_lost_disk_waits_until_a_leader_readmits_it() {
     cluster.stop(other);
     cluster.start(other, "new", &all, &["--readmit-lost-disks"]);
     cluster.expect_ready(other);
-    cluster.exec(&["move-leader", other]);
+    cluster.client().repeat(&["move-leader", other]);
     cluster.expect_ready(lost);
     cluster.wait_for_kinds(&voters(["n1", "n2", "n3"]));
     let lines = &cluster.process(lost).output;

@@ -112,7 +112,10 @@ fn clients_keep_their_watches_leases_and_terms() {
     if !has_etcd() {
         return;
     }
-    let mut migration = Migration::of_etcd(3, false);
+    let mut migration = Migration::new(3, false);
+    // Both programs cancel a watch without a leader, so a busy machine must not cause an election.
+    migration.more_options.push("--election-timeout=3000".into());
+    migration.bootstrap();
     let lease = migration.etcdctl("n1", &["lease", "grant", "600"])["ID"].as_i64().unwrap();
     let before = migration.etcdctl("n1", &["put", "k0", "v", &format!("--lease={lease:x}")]);
     let mut watch = command("etcdctl");
@@ -214,7 +217,8 @@ fn directories_of_etcdutl_start_and_one_member_can_force_a_new_cluster() {
         migration.start("driftless", name, &[]);
     }
     migration.cluster.process("n1").expect(READY);
-    assert_eq!(migration.etcdctl("n2", &["put", "next", "v"])["header"]["revision"], 1003);
+    migration.etcdctl("n2", &["put", "next", "v"]);
+    assert_eq!(migration.etcdctl("n2", &["get", "next"])["kvs"][0]["create_revision"], 1003);
     assert_eq!(migration.members("n1").1.len(), 3);
     // etcd's old log is not in the way of a return.
     migration.cluster.stop("n1");

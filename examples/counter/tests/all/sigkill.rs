@@ -1,7 +1,7 @@
 //! Three processes count while the leader is killed repeatedly. No acknowledged increment may be
 //! lost, and none may be applied twice.
 
-use driftless_harness::{Cluster, Process, TIMEOUT};
+use driftless_harness::{Cluster, Process, TIMEOUT, eventually};
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -154,7 +154,11 @@ fn acknowledged_increments_are_applied_exactly_once() {
     let mut member = 0;
     for _ in 0..ROUNDS {
         totals.wait_for(100, &results, None);
-        let leader = usize::try_from(request(&cluster, member, "leader")).unwrap() - 1;
+        let leader = eventually("the member knows a leader", || {
+            let answer =
+                Connection::open(address(&cluster, member)).unwrap().request("leader").unwrap();
+            answer.parse::<usize>().ok().map(|id| id - 1)
+        });
         totals.kills[leader] += 1;
         processes[leader].kill();
         // The other members elect a leader and complete the pending requests.

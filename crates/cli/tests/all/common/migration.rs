@@ -19,6 +19,8 @@ pub(crate) struct Migration {
     pub(crate) names: Vec<&'static str>,
     /// The program that [`Migration::start`] runs as `etcd`.
     pub(crate) etcd: &'static str,
+    /// Further options of all members.
+    pub(crate) more_options: Vec<String>,
     /// The number of members that have bootstrapped the cluster, and of all members so far.
     counts: (usize, usize),
     has_wal_dir: bool,
@@ -29,7 +31,15 @@ impl Migration {
     /// No member runs yet.
     pub(crate) fn new(size: usize, has_wal_dir: bool) -> Self {
         let (cluster, names) = (Cluster::of(size + 3), NAMES[..size].to_vec());
-        Self { cluster, names, etcd: "etcd", counts: (size, size), has_wal_dir, has_tls: false }
+        Self {
+            cluster,
+            names,
+            etcd: "etcd",
+            more_options: Vec::new(),
+            counts: (size, size),
+            has_wal_dir,
+            has_tls: false,
+        }
     }
 
     pub(crate) fn of_etcd(size: usize, has_wal_dir: bool) -> Self {
@@ -101,7 +111,7 @@ impl Migration {
                 files.map(|(option, name)| format!("{side}{option}-file={}", self.file(name)));
             files.into_iter().chain([format!("{side}client-cert-auth")])
         });
-        options.chain(self.wal_option(name)).chain(tls).collect()
+        options.chain(self.wal_option(name)).chain(tls).chain(self.more_options.clone()).collect()
     }
 
     /// The options with which etcdctl reaches a member.

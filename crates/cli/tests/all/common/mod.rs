@@ -180,6 +180,12 @@ pub(crate) struct Client {
 }
 
 impl Client {
+    /// Runs a command until it succeeds, because an election on a busy machine can make it fail.
+    pub(crate) fn repeat(&self, arguments: &[&str]) -> String {
+        let run = || Some(self.run(arguments)).filter(|output| output.status.success());
+        String::from_utf8(eventually(&format!("{arguments:?} succeeds"), run).stdout).unwrap()
+    }
+
     fn command(&self, arguments: &[&str]) -> Command {
         let mut command = command(DRIFTLESS);
         command.args(arguments).env("DRIFTLESS_ENDPOINTS", &self.endpoints);

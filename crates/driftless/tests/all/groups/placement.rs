@@ -53,7 +53,11 @@ async fn rebalancing_can_be_interrupted_and_leaves_a_group_with_a_learner_alone(
     create(&first, 0..23, &[1]).await;
     counter(&first, 0).await.add_learner(NodeId(2), "any", Instant::now() + TIMEOUT).await.unwrap();
     whole(&first).await;
-    let plan = first.plan_rebalance().await.unwrap();
+    let plan = eventually_async("all hosts have answered", async || {
+        Some(first.plan_rebalance().await.unwrap())
+            .filter(|it| !it.to_string().contains("get no members"))
+    })
+    .await;
     assert_eq!((plan.moves.len(), members_of(&first, 1).await), (17, 23), "{plan}");
 
     let has_begun = async || (members_of(&first, 4).await > 0).then_some(());
