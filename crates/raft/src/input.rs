@@ -155,9 +155,9 @@ pub enum Input {
         /// The last entry that the snapshot covers.
         through: Position,
     },
-    /// The connection to `peer` was lost. This input only speeds up recovery: a follower that
-    /// loses its leader need not wait for the election timeout, and a leader probes the
-    /// follower again.
+    /// The connection to `peer` was lost. Without quiescence, this input only speeds up recovery:
+    /// a follower that loses its leader need not wait for the election timeout, and a leader probes
+    /// the follower again.
     Disconnected {
         /// The peer.
         peer: NodeId,

@@ -226,8 +226,8 @@ pub struct Config {
     pub commit_zones_min: usize,
     /// After this time without a request, the leader quiesces the cluster: there are no
     /// heartbeats, and no elections because of their absence, until the next request or until a
-    /// connection is lost (`roles/quiesce.rs`). The driver must detect every lost connection at
-    /// both ends, and pre-vote and check-quorum must be on. `None`: never.
+    /// connection to the leader is lost (`roles/quiesce.rs`). The driver must detect every lost
+    /// connection at both ends, and pre-vote and check-quorum must be on. `None`: never.
     pub quiesce_after_us: Option<u64>,
     /// The learners that the leader promotes automatically.
     pub promotion: Promotion,

@@ -149,6 +149,33 @@ fn writes_are_refused_at_once_if_no_quorum_has_disk_space() {
     cluster.assert_same_state();
 }
 
+#[test]
+fn refused_commands_of_followers_wake_a_quiesced_leader() {
+    let mut cluster = elected(3, |id| {
+        let mut options = options(id);
+        options.raft.quiesce_after_us = Some(500_000);
+        options
+    });
+    let (leader, followers) = (cluster.leader(), cluster.followers());
+    for &id in &followers {
+        cluster.propose(id, 1, "one");
+    }
+    set_room(&mut cluster, 1..=3, NEARLY_FULL);
+    cluster.advance(20_000_000);
+    let raft =
+        |cluster: &Cluster| cluster.members[&leader].node.as_ref().expect("it runs").raft().clone();
+    let before = raft(&cluster);
+    assert!(before.is_quiesced());
+    for id in followers {
+        cluster.propose(id, 2, "two");
+        assert_eq!(cluster.answer(id, 2), Some(&Answer::Refused(RequestError::DiskFull)));
+    }
+    assert!(!raft(&cluster).is_quiesced(), "the followers expect heartbeats");
+    cluster.advance(20_000_000);
+    assert_eq!(raft(&cluster).term(), before.term());
+    assert!(raft(&cluster).is_quiesced());
+}
+
 const NEARLY_FULL: Room = Room { claimed_bytes: 10_000, low_space: true };
 
 #[test]
