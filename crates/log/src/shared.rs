@@ -100,6 +100,11 @@ impl<D: Disk> SharedLog<D> {
         }
     }
 
+    /// The size of the rewritten entries that no snapshot has replaced since.
+    pub fn rewritten_bytes(&self) -> u64 {
+        self.inner.totals().rewritten_bytes
+    }
+
     /// Whether the oldest segment should be freed. The limit is twice the size of the data that
     /// freeing all segments would write. So snapshots and rewrites add at most half to the writes.
     pub fn is_oversized(&self, is_disk_filling: bool) -> bool {
@@ -108,7 +113,7 @@ impl<D: Disk> SharedLog<D> {
         if log.segments.len() == 1 {
             return false;
         }
-        let rewritten = log.totals().rewritten_bytes + GROUP_BYTES * log.groups.len() as u64;
+        let rewritten = self.rewritten_bytes() + GROUP_BYTES * log.groups.len() as u64;
         let allowed = if is_disk_filling {
             log.active().len
         } else {

@@ -155,6 +155,11 @@ impl LogPort {
         IdleRun { report: has_news.then_some(report), has_more }
     }
 
+    /// The size of the rewritten entries that no snapshot has replaced since.
+    pub fn rewritten_bytes(&self) -> u64 {
+        self.log.rewritten_bytes()
+    }
+
     /// The size of the segments that hold records.
     pub fn used_bytes(&self) -> u64 {
         self.log.inner.used_bytes()

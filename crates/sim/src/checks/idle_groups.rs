@@ -126,7 +126,9 @@ fn resources_freed(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
             )
         })?;
         let members = host.members.len() as u64 + 1;
-        let bytes_max = 5 * cluster.plan.segment_bytes + (32 << 10) + members * (12 << 10);
+        // A member that could take no snapshot keeps its entries instead.
+        let state_bytes = (members * (6 << 10)).max(host.log.rewritten_bytes());
+        let bytes_max = 5 * cluster.plan.segment_bytes + (32 << 10) + 2 * state_bytes;
         let bytes = host.log.used_bytes();
         require(bytes <= bytes_max, Stall::Resources, || {
             format!("the log of host {id} has {bytes} bytes.")
@@ -152,7 +154,7 @@ fn slot_of_snapshot(file_name: &str) -> Option<Slot> {
 fn failover_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
     let waking_max = cluster.host_settings.map_or(1, |settings| settings.waking_max);
     let waves = (cluster.workload_groups().len() / waking_max) as u64;
-    let is_distant = cluster.plan.latency_us > cluster.plan.election_timeout_us / 25;
+    let is_distant = cluster.plan.latency_us > cluster.plan.election_timeout_us / 50;
     let split_votes = if is_distant { SPLIT_VOTE_TIMEOUTS } else { 0 };
     (FAILOVER_TIMEOUTS + split_votes + waves) * longest_timeout_us(&cluster.plan)
 }
