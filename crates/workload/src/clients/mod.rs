@@ -402,7 +402,10 @@ fn check_revisions(history: &History<Access, Answer>) -> Result<(), String> {
         if writes(&operation.input, output)
             && let Some(other) = written_by.insert(output.revision, operation)
         {
-            return Err(format!("two writes have the same revision: {operation:?} and {other:?}"));
+            return Err(format!(
+                "writes of the clients {} and {} have the same revision, {}",
+                other.client, operation.client, output.revision
+            ));
         }
     }
     // At the same time, requests come before answers, because they overlap.
@@ -420,8 +423,10 @@ fn check_revisions(history: &History<Access, Answer>) -> Result<(), String> {
             || (output.revision == least && !writes(&operation.input, output));
         if !grows {
             return Err(format!(
-                "the operation saw an older revision than {least}, which had been returned before \
-                 it started: {operation:?}"
+                "client {} got revision {} for its request at {:.6} s, although revision {least} had been returned before",
+                operation.client,
+                output.revision,
+                operation.invoked_ns as f64 / 1e9
             ));
         }
         answered = answered.max(output.revision);

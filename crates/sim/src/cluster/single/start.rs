@@ -43,7 +43,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         node.set_frees_space(M::frees_space);
         node.observe_machine(&machine, &mut Vec::new());
         if let Some(failure) = machine.failure() {
-            return Err(Breach(Property::Starts, format!("member {id}: {failure:?}")).into());
+            return Err(Breach(Property::Starts, format!("member {id}: {}", failure.why)).into());
         }
         if let Some(command) = machine.initial_command() {
             self.invariants.command_requested(&command);
