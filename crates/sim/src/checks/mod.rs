@@ -5,6 +5,7 @@ mod convergence;
 pub(crate) mod final_state;
 pub(crate) mod hosted_groups;
 mod idle_groups;
+pub(crate) mod open_failures;
 pub(crate) mod service;
 
 use crate::checks::convergence::{describe_members, has_converged, has_settled_comparisons};

@@ -11,7 +11,7 @@ use crate::stall::Stall;
 use driftless_host::internal::host_of;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::internal::may_vote;
-use driftless_node::raft::{GroupId, Membership, NodeId, Position, Raft};
+use driftless_node::raft::{GroupId, Membership, NodeId, Raft};
 
 /// A handshake, an election, a snapshot, a session and a command each take a few rounds. Elections may fail
 /// several times.
@@ -84,26 +84,6 @@ pub(crate) fn owing_replicas(
         owing.clear();
     }
     owing
-}
-
-/// The kind of the failure if `group` does not serve. The open failures of the manual have kinds of their own, so
-/// that a search can accept them and no others.
-pub(crate) fn service_stall(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> Stall {
-    let Cluster { plan, lasting, .. } = cluster;
-    let logs = || cluster.replicas(group).map(|(it, node)| (it.process.member, node.raft().last()));
-    let working = || logs().filter(|(id, _)| works(cluster, *id));
-    let is_distant_winner = |(id, last): (NodeId, Position)| {
-        2 * lasting.link_us(id) > plan.election_timeout_us
-            && working().all(|(id, it)| it.term < last.term && lasting.disk_us.contains_key(&id))
-    };
-    let has_tiny_window = plan.inflight_messages_max == 1 && plan.message_bytes_max <= 100;
-    if logs().any(is_distant_winner) {
-        Stall::DistantWinner
-    } else if cluster.has_hosts() && has_tiny_window && lasting.loss_percent.is_some() {
-        Stall::TinyWindow
-    } else {
-        Stall::Service
-    }
 }
 
 /// Whether each zone that must store an entry has a working voter.

@@ -9,8 +9,9 @@ mod operations;
 mod steps;
 
 use crate::checks::hosted_groups::describe_group;
+use crate::checks::open_failures::{leaders_stall, service_stall};
 use crate::checks::service::{
-    bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us, service_stall,
+    bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us,
 };
 use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
@@ -199,15 +200,11 @@ impl Outage {
                 } else {
                     clients.probe(cluster, replica, since, timeout_us)
                 };
-                served = served.and_then(|()| {
-                    require(has_served, service_stall(cluster, group), || {
-                        format!(
-                            "{} does not answer.{}",
-                            cluster.name(replica),
-                            describe_group(cluster, group)
-                        )
-                    })
-                });
+                if served.is_ok() && !has_served {
+                    let (name, members) = (cluster.name(replica), describe_group(cluster, group));
+                    served = Err(service_stall(cluster, group)
+                        .because(format!("{name} does not answer.{members}")));
+                }
             }
         }
         served
@@ -225,7 +222,7 @@ impl Outage {
             }
             let terms = self.led_terms.entry(group).or_default();
             terms.extend(cluster.leader_of(group).map(|leader| leader.raft().term()));
-            Stall::Leaders.unless(terms.len() <= LEADERS_MAX, || {
+            leaders_stall(cluster, group).unless(terms.len() <= LEADERS_MAX, || {
                 format!(
                     "group {} had leaders in the terms {}.{}",
                     group.0,

@@ -1,0 +1,45 @@
+//! Recognises the open failures of `docs/contributors/simulation.md`. They have kinds of their own, so that a search
+//! can accept them and no others.
+
+use crate::checks::service::works;
+use crate::cluster::Cluster;
+use crate::stall::Stall;
+use driftless_node::machine::StateMachine;
+use driftless_node::raft::{GroupId, NodeId, Position};
+
+/// The kind of the failure if `group` does not serve.
+pub(crate) fn service_stall(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> Stall {
+    let Cluster { plan, lasting, .. } = cluster;
+    let logs = || cluster.replicas(group).map(|(it, node)| (it.process.member, node.raft().last()));
+    let working = || logs().filter(|(id, _)| works(cluster, *id));
+    let has_slow_disk =
+        |id| lasting.disk_us.get(&id).is_some_and(|us| *us > plan.election_timeout_us);
+    let is_distant_winner = |(id, last): (NodeId, Position)| {
+        2 * lasting.link_us(id) > plan.election_timeout_us
+            && working().all(|(id, it)| it.term < last.term && has_slow_disk(id))
+    };
+    let has_tiny_window = plan.inflight_messages_max == 1
+        && plan.message_bytes_max <= 100
+        && cluster.host_settings.is_some_and(|hosts| hosts.groups >= 100);
+    let is_behind = |(_, last): (NodeId, Position)| working().any(|(_, other)| other > last);
+    if logs().any(is_distant_winner) {
+        Stall::DistantWinner
+    } else if has_tiny_window && lasting.loss_percent.is_some() && working().any(is_behind) {
+        Stall::TinyWindow
+    } else {
+        Stall::Service
+    }
+}
+
+/// The kind of the failure if `group` has too many leaders.
+pub(crate) fn leaders_stall(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> Stall {
+    let members = || cluster.replicas(group).map(|(it, _)| it.process.member);
+    let slow_disk = |id| cluster.lasting.disk_us.contains_key(&id);
+    let slow_machine = |id| cluster.lasting.machine_us.contains_key(&id);
+    let has_no_fit_member = members().all(|id| slow_disk(id) || slow_machine(id));
+    if has_no_fit_member && !members().all(slow_disk) && !members().all(slow_machine) {
+        Stall::NoFitLeader
+    } else {
+        Stall::Leaders
+    }
+}
