@@ -8,12 +8,12 @@
 mod operations;
 mod steps;
 
+use crate::checks::Condition;
 use crate::checks::hosted_groups::describe_group;
 use crate::checks::open_failures::{leaders_stall, service_stall};
 use crate::checks::service::{
     bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us,
 };
-use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
 use crate::describe::list;
 use crate::engine::clock::WorldTime;
