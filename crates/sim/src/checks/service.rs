@@ -75,7 +75,9 @@ pub(crate) fn owing_replicas(
         |replica: &Replica| leader.is_none_or(|leader| !is_cut(leader, replica.process.member));
     let voters = working.iter().filter(|(_, raft)| membership.may_lead(raft.id()));
     let mut owing: Vec<Replica> = voters.map(|(replica, _)| *replica).collect();
-    if owing.iter().any(reaches_leader) {
+    // A witness can keep the leader in office too.
+    let votes = |id| membership.may_lead(id) || membership.is_witness(id);
+    if working.iter().any(|(replica, raft)| votes(raft.id()) && reaches_leader(replica)) {
         owing.retain(reaches_leader);
     }
     if !covers_zones(membership, cluster.plan.zones, |id| {
