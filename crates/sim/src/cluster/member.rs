@@ -10,7 +10,7 @@ use crate::random::Random;
 use driftless_node::StartMode;
 use driftless_node::log::KnownPeer;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{LogTerms, Membership, Moment, NodeId};
+use driftless_node::raft::{Index, LogTerms, Membership, Moment, NodeId};
 use std::collections::BTreeMap;
 
 /// A member of the cluster's main group: a single member, or a host.
@@ -49,6 +49,8 @@ pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) copy: Option<DiskCopy>,
     /// Whether its disk holds wrong data.
     pub(crate) damage: DiskDamage,
+    /// The last entry of a snapshot that replaces damaged entries. A crash before the compaction brings them back.
+    pub(crate) damage_covered: Index,
     /// Set while durable data is lost and the member has not recovered its role.
     pub(crate) lost: Option<Lost>,
     /// It has stopped because it was removed from the cluster. It does not restart.
@@ -123,6 +125,7 @@ impl<M: StateMachine> SimMember<M> {
             known_by: BTreeMap::new(),
             copy: None,
             damage: DiskDamage::None,
+            damage_covered: Index(0),
             lost: None,
             is_removed: false,
             runs: 0,

@@ -87,7 +87,13 @@ impl<M: StateMachine> Cluster<'_, M> {
                 }
             }
             LogJob::Read { .. } => self.count_and_log(replica, Situation::LogRead),
-            LogJob::Compact { .. } => self.count_and_log(replica, Situation::Compacted),
+            LogJob::Compact { snapshot, .. } => {
+                let id = replica.process.member;
+                if !self.has_hosts() && self.members[&id].damage != DiskDamage::None {
+                    self.member(id).damage_covered = snapshot.last.index;
+                }
+                self.count_and_log(replica, Situation::Compacted);
+            }
             LogJob::Mend { .. }
             | LogJob::RememberPeer { .. }
             | LogJob::KnowCluster(_)
@@ -186,7 +192,10 @@ impl<M: StateMachine> Cluster<'_, M> {
             Report::SnapshotSent { to, for_leader } => self.snapshot_sent(to, for_leader),
             Report::PeerReached { .. } | Report::PeerLost { .. } => {}
             Report::Mending { first, .. } => {
-                let member = &self.members[&id];
+                let member = self.member(id);
+                if member.damage == DiskDamage::None && first.index <= member.damage_covered {
+                    member.damage = DiskDamage::Entries;
+                }
                 let expected = member.damage != DiskDamage::None;
                 ensure!(expected, Starts, "member {id} finds entry {first} damaged");
                 self.log_about(replica, |name| format!("{name} reports: {report}"));
