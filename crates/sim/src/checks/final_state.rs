@@ -32,8 +32,9 @@ pub(crate) fn check_final_state<M: StateMachine>(
         if !Log::exists(&member.disk).unwrap_or(true) {
             continue;
         }
-        // A removed member no longer repairs its log.
-        let is_left = member.is_removed && member.damage != DiskDamage::None;
+        // A removed member no longer repairs its log, also if it reaches nobody who could tell it of its removal.
+        let is_removed = member.is_removed || !system.cluster.committed.contains(*id);
+        let is_left = is_removed && member.damage != DiskDamage::None;
         let report = verify(&member.disk);
         // Nor does a leader replace its damaged entries that were never committed.
         let damaged = report.groups.iter().flat_map(|group| &group.damaged);
