@@ -32,7 +32,7 @@ pub(crate) fn check_final_state<M: StateMachine>(
         if !Log::exists(&member.disk).unwrap_or(true) {
             continue;
         }
-        // A removed member no longer repairs its log, also if it reaches nobody who could tell it of its removal.
+        // A removed member no longer repairs its log. Without a connection, it does not learn of its removal.
         let is_removed = member.is_removed || !system.cluster.committed.contains(*id);
         let is_left = is_removed && member.damage != DiskDamage::None;
         let report = verify(&member.disk);
