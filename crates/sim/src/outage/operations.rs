@@ -156,11 +156,14 @@ impl LastRequests {
     }
 }
 
-/// Whether the target of a transfer may need the vote of a slow disk, while another candidate can win sooner with
-/// the vote of a member that does not work.
+/// Whether the target of a transfer may need the vote of a slower disk than another candidate, which can then win
+/// sooner with the vote of a member that does not work.
 fn has_faster_rival(cluster: &Cluster<'_, impl StateMachine>, leader: &Raft) -> bool {
-    let is_fast = |id| !cluster.lasting.disk_us.contains_key(&host_of(id));
     let membership = leader.membership();
-    !membership.is_quorum(|id| is_fast(id) && works(cluster, host_of(id)))
-        && membership.is_quorum(|id| is_fast(id) && !cluster.lasting.is_dead(host_of(id)))
+    let sync_us = |id| cluster.lasting.disk_us.get(&host_of(id)).copied().unwrap_or(0);
+    membership.iter().map(sync_us).any(|limit_us| {
+        let is_fast = |id| sync_us(id) <= limit_us;
+        !membership.is_quorum(|id| is_fast(id) && works(cluster, host_of(id)))
+            && membership.is_quorum(|id| is_fast(id) && !cluster.lasting.is_dead(host_of(id)))
+    })
 }
