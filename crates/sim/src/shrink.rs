@@ -20,7 +20,8 @@ pub struct Shrunk {
 }
 
 /// Removes faults, first many at once and then one by one, as long as the simulation violates
-/// the same property. A failure of progress also keeps its kind, such as a move that does not end.
+/// the same property. A failure of progress also keeps its kind, such as a move that does not end, and a panic
+/// keeps its message.
 /// `None` if it does not fail at all.
 pub fn shrink<M, W>(plan: &Plan, workload: impl Fn(&Plan) -> W) -> Option<Shrunk>
 where
@@ -114,6 +115,17 @@ mod tests {
             let stall = if faults.contains(&2) { Stall::Move } else { Stall::Service };
             let detail = stall.because(faults.len());
             let failure = Some(Failure { property: Property::Liveness, at_us: 0, detail });
+            Outcome { report: RunReport::default(), trace: 0, failure }
+        };
+        assert_eq!(remove_faults(&[0; 5], u64::MAX, &run).unwrap().faults, [2]);
+    }
+
+    #[test]
+    fn a_panic_keeps_its_message_but_not_its_numbers() {
+        let run = |faults: &[usize]| {
+            let what = if faults.contains(&2) { "is not committed" } else { "is missing" };
+            let detail = format!("entry {} {what}\n  left: {faults:?}", 4 * faults.len());
+            let failure = Some(Failure { property: Property::NoPanic, at_us: 0, detail });
             Outcome { report: RunReport::default(), trace: 0, failure }
         };
         assert_eq!(remove_faults(&[0; 5], u64::MAX, &run).unwrap().faults, [2]);

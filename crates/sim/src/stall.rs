@@ -70,8 +70,25 @@ impl Stall {
 /// A sentence that is the same for all failures of one kind.
 pub fn failure_kind(failure: &Failure) -> String {
     let mut sentences = Stall::ALL.iter().map(|stall| stall.sentence());
-    match sentences.find(|sentence| failure.detail.contains(sentence)) {
-        Some(sentence) if failure.property == Property::Liveness => sentence.to_owned(),
-        _ => format!("{:?} is violated", failure.property),
+    match (failure.property, sentences.find(|sentence| failure.detail.contains(sentence))) {
+        (Property::Liveness, Some(sentence)) => sentence.to_owned(),
+        (Property::NoPanic, _) => format!("A panic says \"{}\"", wording(&failure.detail)),
+        (property, _) => format!("{property:?} is violated"),
     }
+}
+
+/// The first line of a message, with N for each number. The numbers of one panic change from run to run.
+fn wording(message: &str) -> String {
+    let line = message.lines().next().unwrap_or_default();
+    let mut wording = String::new();
+    let mut is_in_number = false;
+    for character in line.chars() {
+        if !character.is_ascii_digit() {
+            wording.push(character);
+        } else if !is_in_number {
+            wording.push('N');
+        }
+        is_in_number = character.is_ascii_digit();
+    }
+    wording
 }
