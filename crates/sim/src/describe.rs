@@ -1,8 +1,9 @@
 //! The state of a cluster in sentences, for the description of a failure.
 
-use driftless_node::Node;
-use driftless_node::raft::{Membership, Role};
-use driftless_typed::internal::Done;
+use driftless_node::raft::{Change, Membership, Role};
+use driftless_node::{Answer, Node};
+use driftless_typed::CallError;
+use driftless_typed::internal::{Delivery, Done};
 use std::fmt::Display;
 
 /// For example "1, 2 and 3", or "none".
@@ -50,6 +51,46 @@ fn describe_membership(membership: &Membership) -> String {
         }
     }
     parts.join("; ") + "."
+}
+
+/// For example "the promotion of member 4 and the removal of member 1".
+pub(crate) fn describe_changes(changes: &[Change]) -> String {
+    if changes.is_empty() {
+        return "a change of an address".to_owned();
+    }
+    list(changes.iter().map(|change| match change {
+        Change::AddVoter(id) => format!("the addition of voter {id}"),
+        Change::AddLearner(id) => format!("the addition of learner {id}"),
+        Change::AddWitness(id) => format!("the addition of witness {id}"),
+        Change::Promote(id) => format!("the promotion of member {id}"),
+        Change::Demote(id) => format!("the demotion of member {id}"),
+        Change::Remove(id) => format!("the removal of member {id}"),
+        Change::Readmit { id, .. } => format!("the re-admission of member {id}"),
+        _ => "another change".to_owned(),
+    }))
+}
+
+/// Continues the words "member 1 answers with".
+pub(crate) fn describe_answer(answer: &Answer) -> String {
+    match answer {
+        Answer::Applied { position, .. } => format!("the reply to entry {position}"),
+        Answer::ReadReady => "the permission to read".to_owned(),
+        Answer::Changed => "the confirmation of a change".to_owned(),
+        Answer::Transferred => "the confirmation of a transfer".to_owned(),
+        Answer::Replied(reply) => format!("{} bytes from the leader", reply.len()),
+        Answer::Refused(error) => format!("the error \"{error}\""),
+    }
+}
+
+/// What a subscriber has got.
+pub(crate) fn describe_delivery(delivery: &Result<Delivery, CallError>) -> String {
+    match delivery {
+        Ok(Delivery { through, events: Some(events), .. }) => {
+            format!("{} events through step {through}", events.len())
+        }
+        Ok(Delivery { through, events: None, .. }) => format!("a gap through step {through}"),
+        Err(error) => format!("the error \"{error}\""),
+    }
 }
 
 /// The result that a remote client has got.

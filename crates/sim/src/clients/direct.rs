@@ -2,6 +2,7 @@
 //! the request, the answer and their times.
 
 use crate::cluster::Cluster;
+use crate::describe::describe_answer;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{ClientEvent, SimEvent};
 use crate::engine::network::{Process, Replica};
@@ -270,8 +271,9 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         ensure!(
             pending.receiver == replica && pending.answer.is_none(),
             AnsweredOnce,
-            "member {} answers {token:?} once more: {answer:?}",
-            process.member
+            "member {} answers a request once more, with {}",
+            process.member,
+            describe_answer(&answer)
         );
         // A member that differs stays so if no majority agrees.
         let is_corrupt = matches!(answer, Answer::Refused(RequestError::Corrupt));

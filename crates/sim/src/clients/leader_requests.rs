@@ -5,6 +5,7 @@
 use crate::cluster::Cluster;
 use driftless_node::raft::GroupId;
 
+use crate::describe::describe_answer;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{ClientEvent, Input, SimEvent};
 use crate::engine::network::{Process, Replica};
@@ -105,8 +106,10 @@ impl LeaderRequests {
         ensure!(
             is_first && is_valid,
             AnsweredOnce,
-            "member {} answers {token:?} with {answer:?}, first answer: {is_first}",
-            process.member
+            "member {} answers a request to the leader {}, with {}",
+            process.member,
+            if is_first { "wrongly" } else { "once more" },
+            describe_answer(answer)
         );
         if matches!(answer, Answer::Replied(_)) {
             cluster.count(Situation::LeaderReplied);
@@ -125,7 +128,7 @@ impl LeaderRequests {
         ensure!(
             sent.is_answered || responsive_since.is_none_or(|since| since > sent.sent_at),
             AnsweredOnce,
-            "member {} was never paused and did not answer {token:?} by its deadline",
+            "member {} was never paused and did not answer a request to the leader by its deadline",
             sent.receiver.process.member
         );
         Ok(())

@@ -8,7 +8,7 @@ use crate::clients::ports::{GREEDY, Ports};
 use crate::clients::remote_app::RemoteApp;
 use crate::clients::streams::Streams;
 use crate::cluster::Cluster;
-use crate::describe::describe_call;
+use crate::describe::{describe_call, describe_delivery};
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent};
 use crate::engine::network::{End, Process};
 use crate::property::{Breach, Property, ensure};
@@ -385,7 +385,9 @@ impl<M: StateMachine> RemoteClients<'_, M> {
             ensure!(
                 is_right,
                 Linearizable,
-                "a subscriber of {topic:?} has got other events than those after step {after}: {delivery:?}"
+                "a subscriber of the topic \"{}\" has got {}, which does not match the events after step {after}",
+                topic.escape_ascii(),
+                describe_delivery(&delivery)
             );
             let Delivery { through, mark, .. } = delivery.unwrap_or_default();
             client.wait(now, (topic, through, mark));

@@ -19,6 +19,7 @@ mod restores;
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
+use crate::describe::describe_changes;
 use crate::engine::clock::WorldTime;
 use crate::engine::network::{PeerAddress, Replica};
 use crate::operator::backups::Backups;
@@ -55,7 +56,6 @@ pub(crate) struct Operator {
 }
 
 /// A request of the operator.
-#[derive(Debug)]
 struct OperatorRequest {
     receiver: Replica,
     sent_at: WorldTime,
@@ -82,6 +82,18 @@ enum OperatorAction {
     InHostedGroup,
     /// A request of the check of progress.
     Probe(Probe),
+}
+
+impl OperatorAction {
+    fn describe(&self) -> String {
+        match self {
+            Self::Change { changes, .. } => describe_changes(changes),
+            Self::Transfer { to } => format!("the transfer to member {to}"),
+            Self::Directory(_) => "a command for the metadata group".to_owned(),
+            Self::InHostedGroup => "a change or a transfer in its group".to_owned(),
+            Self::Probe(_) => "a probe".to_owned(),
+        }
+    }
 }
 
 /// The reason for a change.

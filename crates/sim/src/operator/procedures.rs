@@ -2,6 +2,7 @@
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
+use crate::describe::list;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::FaultEnd;
 use crate::operator::Operator;
@@ -26,7 +27,7 @@ pub(crate) struct Procedure {
     moves: Option<PlannedMoves>,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 enum Step {
     /// Restarts a host with the newer application.
     Upgrade(NodeId),
@@ -37,6 +38,22 @@ enum Step {
     CheckBalance,
     Drain(NodeId),
     Remove(NodeId),
+}
+
+impl Step {
+    fn describe(&self) -> String {
+        match self {
+            Self::Upgrade(host) => format!("the upgrade of host {host}"),
+            Self::Pause => "a pause".to_owned(),
+            Self::Move(group, hosts) => {
+                format!("the move of group {} to the hosts {}", group.0, list(hosts))
+            }
+            Self::Rebalance => "the rebalancing".to_owned(),
+            Self::CheckBalance => "the check of the balance".to_owned(),
+            Self::Drain(host) => format!("the drain of host {host}"),
+            Self::Remove(host) => format!("the removal of host {host}"),
+        }
+    }
 }
 
 impl Procedure {
@@ -62,7 +79,7 @@ impl Procedure {
             }
             _ => steps.extend([Step::Rebalance, Step::CheckBalance]),
         }
-        cluster.log(|| format!("the operator begins the procedure {steps:?}"));
+        cluster.log(|| format!("the operator plans {}", list(steps.iter().map(Step::describe))));
         Self { steps, step_began_at: cluster.now, moves: None }
     }
 
@@ -70,7 +87,7 @@ impl Procedure {
     pub(crate) fn current_step(&self) -> Option<String> {
         match self.moves {
             Some(_) => Some("its planned moves".into()),
-            None => self.steps.front().map(|step| format!("its step {step:?}")),
+            None => self.steps.front().map(Step::describe),
         }
     }
 

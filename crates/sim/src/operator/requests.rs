@@ -3,6 +3,7 @@
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cluster::member::SimMember;
+use crate::describe::{describe_answer, describe_changes, list};
 use crate::engine::event::{FaultEnd, OperatorEvent, Phase, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::operator::{ChangeReason, OperatorAction, OperatorRequest};
@@ -303,7 +304,10 @@ impl Operator {
         ensure!(
             request.receiver == replica,
             AnsweredOnce,
-            "{request:?} is answered by {process:?}"
+            "{} answers {}, which was sent to {}",
+            cluster.name(replica),
+            request.action.describe(),
+            cluster.name(request.receiver)
         );
         cluster.log_about(replica, |name| format!("{name} answers the operator: {answer:?}"));
         match (&request.action, answer) {
@@ -331,8 +335,9 @@ impl Operator {
                                 .iter()
                                 .all(|change| is_done(*change, &members) || was_done(change)),
                     ChangeIsDone,
-                    "member {} reports {changes:?} as done, but uses the membership {}",
+                    "member {} reports {} as done, but uses the membership {}",
                     process.member,
+                    describe_changes(changes),
                     node.raft().membership()
                 );
                 let removes =
@@ -354,8 +359,9 @@ impl Operator {
                 ensure!(
                     leader == Some(*to),
                     ChangeIsDone,
-                    "member {} reports {to} as leader, but follows {leader:?}",
-                    process.member
+                    "member {} reports {to} as leader, but follows {}",
+                    process.member,
+                    list(leader)
                 );
                 cluster.count(Situation::Transferred);
             }
@@ -377,7 +383,13 @@ impl Operator {
                 self.served_probes.insert((replica, probe), request.sent_at);
             }
             (action, answer) => {
-                ensure!(false, AnsweredOnce, "{action:?} is answered with {answer:?}");
+                ensure!(
+                    false,
+                    AnsweredOnce,
+                    "{} is answered with {}",
+                    action.describe(),
+                    describe_answer(answer)
+                );
             }
         }
         Ok(true)
@@ -410,8 +422,9 @@ impl Operator {
         });
         Stall::Change.unless(!request.must_succeed, || {
             format!(
-                "member {} does not execute {changes:?}: {error}",
-                request.receiver.process.member
+                "member {} does not execute {}: {error}",
+                request.receiver.process.member,
+                describe_changes(changes)
             )
         })?;
         Ok(())
@@ -428,9 +441,9 @@ impl Operator {
         ensure!(
             !request.must_succeed && responsive_since.is_none_or(|since| since > request.sent_at),
             AnsweredOnce,
-            "member {} was never paused and did not answer {:?} by its deadline",
+            "member {} was never paused and did not answer {} by its deadline",
             request.receiver.process.member,
-            request.action
+            request.action.describe()
         );
         cluster.count(Situation::ChangeUnknown);
         Ok(())

@@ -1,6 +1,7 @@
 //! Restores a backup on the disks of new hosts, and checks the commands that their members would apply.
 
 use crate::cluster::Cluster;
+use crate::describe::list;
 use crate::property::{Breach, Check, Property, ensure};
 use crate::random::hash_bytes;
 use crate::workload::Workload;
@@ -70,7 +71,12 @@ pub(super) fn check_restore<M: StateMachine>(
         }
     }
     missing.retain(|group, _| !cluster.doomed_groups.contains(group));
-    ensure!(missing.is_empty(), DurableSurvives, "a restore lacks the groups {:?}", missing.keys());
+    ensure!(
+        missing.is_empty(),
+        DurableSurvives,
+        "a restore lacks the groups {}",
+        list(missing.keys().map(|group| group.0))
+    );
     Ok(())
 }
 

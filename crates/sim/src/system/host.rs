@@ -230,7 +230,9 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
                 ensure!(
                     member.open_requests.remove(token),
                     AnsweredOnce,
-                    "{token:?} is answered again"
+                    "{} answers request {} once more",
+                    self.cluster.name(replica),
+                    token.0
                 );
             }
         }
@@ -244,9 +246,9 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
         ensure!(
             member.open_requests.is_empty(),
             AnsweredOnce,
-            "{} has stopped without answering {:?}",
+            "{} has stopped without answering {} requests",
             self.cluster.name(replica),
-            member.open_requests
+            member.open_requests.len()
         );
         self.clients.on_replica_end(&mut self.cluster, replica);
         Ok(())

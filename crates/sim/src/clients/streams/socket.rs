@@ -264,7 +264,7 @@ impl Socket {
                 StreamRead::Data(bytes) => bytes,
                 StreamRead::Ended => {
                     let is_whole = own.expected.is_empty() || multiplexer.is_shut_down();
-                    ensure!(is_whole, AnsweredOnce, "{id:?} ends before its last bytes");
+                    ensure!(is_whole, AnsweredOnce, "stream {} ends before its last bytes", id.0);
                     own.stage = Stage::Closing;
                     Bytes::new()
                 }
@@ -272,7 +272,8 @@ impl Socket {
             ensure!(
                 own.expected.starts_with(&bytes),
                 AnsweredOnce,
-                "{id:?} reads bytes that were not written"
+                "stream {} reads bytes that were not written",
+                id.0
             );
             own.expected.advance(bytes.len());
             let replica = Replica { process: self.host, group: stream.group };
@@ -294,7 +295,8 @@ impl Socket {
                     own.stage != Stage::Open || own.expected.is_empty() && !is_other_closed,
                     || {
                         format!(
-                            "{id:?} stalls: its {end:?} lacks {} bytes, or the end of the stream",
+                            "stream {} stalls: its {end:?} lacks {} bytes, or the end of the stream",
+ id.0,
                             own.expected.len()
                         )
                     },
