@@ -40,9 +40,6 @@ pub struct Settings {
     pub adds_itself: bool,
     /// How many groups may elect a leader or connect at once, unless requests wait for them.
     pub waking_max: usize,
-    /// The host is *busy* for one of its heartbeat intervals after this many groups have had inputs in one flush. Groups with frequent commands
-    /// then announce a commit only with their next message, unless the follower has a request that needs it.
-    pub busy_groups_min: usize,
     /// Wraps a frozen state before it is saved.
     pub throttle: Arc<Throttle>,
 }

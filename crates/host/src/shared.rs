@@ -31,8 +31,6 @@ pub(crate) struct Shared {
     pub(crate) wall_clock: Duration,
     /// How often the process has been paused. A member compares it in its next turn, so a pause wakes no group.
     pub(crate) pauses: u64,
-    /// See [`Settings::busy_groups_min`].
-    pub(crate) busy_until: Time,
     /// Set while another cluster seems to have replaced that of this host (`core/reconcile.rs`).
     pub(crate) is_superseded: bool,
     random: Random,
@@ -100,7 +98,6 @@ impl Shared {
             now: moment.now,
             wall_clock: Duration::ZERO,
             pauses: 0,
-            busy_until: Time(0),
             is_superseded: false,
             random: Random::new(moment.random),
             connections: Connections::new(options.raft.election_timeout_us, chunk_bytes),

@@ -33,8 +33,6 @@ use tokio::time::timeout;
 
 /// How many idle groups may elect a leader or connect at once.
 const WAKING_MAX: usize = 256;
-/// The turns of fewer groups take less time than a sync of the log, so saving turns would gain little.
-const BUSY_GROUPS_MIN: usize = 32;
 
 /// The settings, the data and the ports of a host, as its builder has prepared them.
 pub(crate) struct HostParts {
@@ -214,7 +212,6 @@ impl HostParts {
             client_address: self.advertised_client_address().unwrap_or_default(),
             adds_itself: self.is_joining,
             waking_max: WAKING_MAX,
-            busy_groups_min: BUSY_GROUPS_MIN,
             throttle: Arc::new(move |frozen| {
                 Box::new(ThrottledSnapshot::new(frozen, is_cancelled.clone()))
             }),

@@ -47,8 +47,7 @@ impl Arrivals {
         self.is_sorted = false;
     }
 
-    /// Returns the number of groups.
-    fn sort(&mut self) -> usize {
+    fn sort(&mut self) {
         self.is_descending = !self.is_descending;
         if self.is_descending {
             self.waiting.sort_unstable_by_key(|&(group, position)| (group, Reverse(position)));
@@ -56,7 +55,6 @@ impl Arrivals {
             self.waiting.sort_unstable_by_key(|&input| Reverse(input));
         }
         self.is_sorted = true;
-        self.waiting.chunk_by(|one, other| one.0 == other.0).count()
     }
 
     /// Takes the next input, if it is for `group`.
@@ -86,9 +84,8 @@ impl HostCore {
 
     /// Delivers the inputs of at most this many groups.
     pub(super) fn deliver_to(&mut self, groups_max: usize) {
-        if !self.arrivals.is_sorted && self.arrivals.sort() >= self.shared.settings.busy_groups_min
-        {
-            self.shared.busy_until = self.shared.now.after(self.shared.heartbeat_interval_us());
+        if !self.arrivals.is_sorted {
+            self.arrivals.sort();
         }
         for _ in 0..groups_max {
             let Some(&(group, _)) = self.arrivals.waiting.last() else { return };

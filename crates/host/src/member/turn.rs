@@ -21,7 +21,6 @@ impl Member {
         assert!(!self.has_open_turn, "a turn began twice");
         self.has_open_turn = true;
         self.swap_buffers(shared);
-        self.node.set_host_busy(shared.now < shared.busy_until && !self.is_directory());
         if self.phase == Phase::New {
             self.phase = Phase::Running;
             // A new node must be flushed before its first event.

@@ -17,8 +17,6 @@ pub trait SharedNode {
 
     /// The process was paused since the last event of this node.
     fn host_was_paused(&mut self);
-    /// Sets whether commit notices may wait until the next heartbeat.
-    fn set_host_busy(&mut self, is_busy: bool);
     /// Exchanges the memory for the steps of the algorithm.
     fn swap_buffers(&mut self, buffers: &mut StepBuffers);
     /// Drops the applied entries from memory, unless this member leads and a follower lacks them.
@@ -160,11 +158,6 @@ impl SharedNode for Node {
         let disk = self.peers.identity();
         disk.replacement
             && self.raft.membership().readmitted.get(&disk.node_id) != Some(&disk.incarnation)
-    }
-
-    fn set_host_busy(&mut self, is_busy: bool) {
-        self.replication.notices.long_hold_us =
-            is_busy.then_some(self.raft.config().heartbeat_interval_us);
     }
 
     fn swap_buffers(&mut self, buffers: &mut StepBuffers) {

@@ -7,7 +7,7 @@
 use driftless_raft::{Message, NodeId, Round, Term, Time};
 use std::collections::BTreeMap;
 
-/// A notice is sent after this time at the latest, except on a busy host.
+/// A notice is sent after this time at the latest.
 const HOLD_US: u64 = 3_000;
 /// Notices are held back after this many in a row were followed by entries within `FOLLOWED_US`.
 const STREAK_MIN: u32 = 8;
@@ -19,8 +19,6 @@ const FORWARDED_US: u64 = 1_000_000;
 #[derive(Debug, Default)]
 pub(crate) struct CommitNotices {
     followers: BTreeMap<NodeId, Follower>,
-    /// Set on a busy host, where all steps take longer. It replaces `HOLD_US`, and half of it replaces `FOLLOWED_US`.
-    pub(crate) long_hold_us: Option<u64>,
     /// When the oldest held notice is due. It may have been replaced since.
     deadline: Option<Time>,
 }
@@ -41,10 +39,6 @@ impl CommitNotices {
     pub(crate) fn send(&mut self, to: NodeId, message: Message, now: Time) -> [Option<Message>; 2] {
         let Some(follower) = self.followers.get_mut(&to) else { return [None, Some(message)] };
         let Message::Append { term, round, .. } = message else {
-            if self.long_hold_us.is_some() && matches!(message, Message::ReadReply { .. }) {
-                // A follower that lags needs further notices for this read.
-                follower.forwarded_at = Some(now);
-            }
             // For example a read index, which the follower must apply.
             return [follower.held.take(), Some(message)];
         };
@@ -53,8 +47,7 @@ impl CommitNotices {
             self.drop_unused_deadline();
             return [None, Some(message)];
         }
-        let due =
-            follower.noticed_at.get_or_insert(now).after(self.long_hold_us.unwrap_or(HOLD_US));
+        let due = follower.noticed_at.get_or_insert(now).after(HOLD_US);
         let has_clients = follower.forwarded_at.is_some_and(|at| now.since(at) < FORWARDED_US);
         if follower.streak < STREAK_MIN || has_clients || due <= now {
             return [None, Some(message)];
@@ -69,8 +62,7 @@ impl CommitNotices {
         let follower = self.followers.entry(to).or_default();
         follower.round = Some((term, round));
         if let Some(at) = follower.noticed_at.take() {
-            let is_close =
-                now.since(at) <= self.long_hold_us.map_or(FOLLOWED_US, |hold_us| hold_us / 2);
+            let is_close = now.since(at) <= FOLLOWED_US;
             follower.streak = if is_close { follower.streak.saturating_add(1) } else { 0 };
         }
         follower.held = None;

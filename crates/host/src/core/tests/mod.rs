@@ -12,8 +12,8 @@ const GROUPS: u64 = 60;
 const ALLOCATIONS_TEST: &str = "core::tests::a_command_needs_few_allocations";
 /// Set when that test runs itself under Valgrind.
 const ROUNDS: &str = "DRIFTLESS_COUNTED_ROUNDS";
-/// The count is 45. Versions of the libraries may differ a little.
-const ALLOCATIONS_MAX: u64 = 48;
+/// The count is 49. Versions of the libraries may differ a little.
+const ALLOCATIONS_MAX: u64 = 52;
 
 /// Commits one command in each of the first `groups`.
 fn round(hosts: &mut Hosts, groups: u64) -> Work {
@@ -30,7 +30,7 @@ fn round(hosts: &mut Hosts, groups: u64) -> Work {
 fn busy_hosts() -> Hosts {
     let mut hosts = Hosts::start(GROUPS);
     for _ in 0..10 {
-        // After such a pause, only a busy host holds commit notices.
+        // After such a pause, a leader holds back no commit notice.
         hosts.advance_ms(10);
         round(&mut hosts, GROUPS);
     }
@@ -42,12 +42,13 @@ fn have_all_applied(hosts: &Hosts, group: u64) -> bool {
 }
 
 #[test]
-fn a_command_needs_eight_turns_and_four_frames() {
+fn a_command_needs_twelve_turns_and_six_frames() {
     let mut hosts = busy_hosts();
-    // The leader proposes, learns of its own sync, commits, and answers. Each follower appends, and then acknowledges.
+    // The leader proposes, learns of its own sync, commits, and answers. Each follower appends, acknowledges, learns
+    // of the commit, and applies.
     let expected = Work {
-        turns: 8 * GROUPS,
-        frames: 4 * GROUPS,
+        turns: 12 * GROUPS,
+        frames: 6 * GROUPS,
         log_tasks: 3 * GROUPS,
         jobs: 3 * GROUPS,
         answers: GROUPS,
@@ -57,19 +58,9 @@ fn a_command_needs_eight_turns_and_four_frames() {
 }
 
 #[test]
-fn followers_learn_of_a_commit_late_only_while_host_and_group_are_busy() {
-    let mut hosts = busy_hosts();
-    assert!(!have_all_applied(&hosts, 0));
-    hosts.advance_ms(200);
+fn followers_of_busy_hosts_learn_of_a_commit_without_a_heartbeat() {
+    let hosts = busy_hosts();
     assert!((0..GROUPS).all(|group| have_all_applied(&hosts, group)));
-
-    round(&mut hosts, GROUPS);
-    assert!(have_all_applied(&hosts, 0), "the group has paused");
-    for _ in 0..30 {
-        hosts.advance_ms(10);
-        round(&mut hosts, 1);
-    }
-    assert!(have_all_applied(&hosts, 0), "the other groups are idle");
 }
 
 #[test]

@@ -35,7 +35,6 @@ impl Fixture {
             client_address: String::new(),
             adds_itself: false,
             waking_max: 1,
-            busy_groups_min: 1,
             throttle: Arc::new(|snapshot| snapshot),
         };
         let mut shared = Shared::new(settings, Moment { now: Time(0), random: 0 });

@@ -50,8 +50,6 @@ impl<M: StateMachine> Cluster<'_, M> {
             client_address: id.0.to_string(),
             adds_itself: self.members[&id].join.is_some(),
             waking_max: host_settings.waking_max,
-            // Few groups are simulated.
-            busy_groups_min: 3,
             throttle: Arc::new(|frozen| frozen),
         };
         let now = self.now;

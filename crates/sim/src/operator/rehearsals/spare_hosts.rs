@@ -70,7 +70,6 @@ impl SpareHosts {
             client_address: String::new(),
             adds_itself: false,
             waking_max: 256,
-            busy_groups_min: 32,
             throttle: Arc::new(|frozen| frozen),
         };
         let moment = Moment { now: self.now, random: self.random.draw() };
