@@ -10,8 +10,8 @@ use crate::random::Random;
 use driftless_node::StartMode;
 use driftless_node::log::KnownPeer;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Index, LogTerms, Membership, Moment, NodeId};
-use std::collections::BTreeMap;
+use driftless_node::raft::{LogTerms, Membership, Moment, NodeId, Position};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A member of the cluster's main group: a single member, or a host.
 pub(crate) struct SimMember<M: StateMachine> {
@@ -49,8 +49,9 @@ pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) copy: Option<DiskCopy>,
     /// Whether its disk holds wrong data.
     pub(crate) damage: DiskDamage,
-    /// The last entry of a snapshot that replaces damaged entries. A crash before the compaction brings them back.
-    pub(crate) damage_covered: Index,
+    /// The damaged entries that it has found, and has not written again. A snapshot or a truncation may drop them
+    /// instead, and a crash before that is durable brings them back.
+    pub(crate) unrepaired: BTreeSet<Position>,
     /// Set while durable data is lost and the member has not recovered its role.
     pub(crate) lost: Option<Lost>,
     /// It has stopped because it was removed from the cluster. It does not restart.
@@ -125,7 +126,7 @@ impl<M: StateMachine> SimMember<M> {
             known_by: BTreeMap::new(),
             copy: None,
             damage: DiskDamage::None,
-            damage_covered: Index(0),
+            unrepaired: BTreeSet::new(),
             lost: None,
             is_removed: false,
             runs: 0,

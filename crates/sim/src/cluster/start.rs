@@ -164,10 +164,14 @@ impl<M: StateMachine> Cluster<'_, M> {
         start: &mut Start,
         recovered: &Recovered,
     ) -> Result<(), StartFailure> {
+        let is_single = !self.has_hosts();
         let member = self.member(start.process.member);
         // A snapshot may cover the damaged entries by now.
         if member.damage == DiskDamage::Entries && recovered.damaged.is_empty() {
             member.damage = DiskDamage::None;
+        }
+        if is_single && member.damage != DiskDamage::None {
+            member.unrepaired.extend(&recovered.damaged);
         }
         let lacks_last_write = member.durable.lacks_only_last_write(recovered);
         let check = member.durable.recover(member.id, recovered);

@@ -87,13 +87,7 @@ impl<M: StateMachine> Cluster<'_, M> {
                 }
             }
             LogJob::Read { .. } => self.count_and_log(replica, Situation::LogRead),
-            LogJob::Compact { snapshot, .. } => {
-                let id = replica.process.member;
-                if !self.has_hosts() && self.members[&id].damage != DiskDamage::None {
-                    self.member(id).damage_covered = snapshot.last.index;
-                }
-                self.count_and_log(replica, Situation::Compacted);
-            }
+            LogJob::Compact { .. } => self.count_and_log(replica, Situation::Compacted),
             LogJob::Mend { .. }
             | LogJob::RememberPeer { .. }
             | LogJob::KnowCluster(_)
@@ -193,11 +187,14 @@ impl<M: StateMachine> Cluster<'_, M> {
             Report::PeerReached { .. } | Report::PeerLost { .. } => {}
             Report::Mending { first, .. } => {
                 let member = self.member(id);
-                if member.damage == DiskDamage::None && first.index <= member.damage_covered {
+                if member.damage == DiskDamage::None && member.unrepaired.contains(&first) {
                     member.damage = DiskDamage::Entries;
                 }
                 let expected = member.damage != DiskDamage::None;
                 ensure!(expected, Starts, "member {id} finds entry {first} damaged");
+                if !self.has_hosts() {
+                    self.member(id).unrepaired.insert(first);
+                }
                 self.log_about(replica, |name| format!("{name} reports: {report}"));
             }
             Report::HandsOverForSpace { .. } => {

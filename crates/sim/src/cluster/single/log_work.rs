@@ -93,6 +93,9 @@ impl<M: StateMachine> Cluster<'_, M> {
                         member.durable.compacted(through);
                     }
                 }
+                LogDone::Mended { positions } => {
+                    member.unrepaired.retain(|position| !positions.contains(position));
+                }
                 _ => {}
             }
         }
