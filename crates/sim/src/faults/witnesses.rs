@@ -22,8 +22,16 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub(super) struct SingleLoss {
     lost_member: Option<LostMember>,
-    /// When each process first had all committed entries.
+    /// When each process first had all committed entries, after its start or its last stall.
     caught_up_at: BTreeMap<Process, WorldTime>,
+    acknowledgements: BTreeMap<NodeId, Acknowledgement>,
+}
+
+/// The last entry that a follower has acknowledged to the leader.
+struct Acknowledgement {
+    last: Index,
+    /// Since when the leader waits for the next one.
+    next_due_since: WorldTime,
 }
 
 /// A lost member; the others must continue without it.
@@ -79,8 +87,8 @@ impl SingleLoss {
         Ok(())
     }
 
-    /// Whether the data members have caught up after their start, early enough for the leader to know it. Over a
-    /// narrow link, that takes as long as the backlog needs.
+    /// Whether the data members have caught up, early enough for the leader to know it. Over a narrow link, that
+    /// takes as long as the backlog needs.
     fn have_all_caught_up(&self, cluster: &Cluster<'_, impl StateMachine>) -> bool {
         cluster.data_replicas(cluster.main_group()).iter().all(|replica| {
             let at = self.caught_up_at.get(&replica.process);
@@ -98,6 +106,7 @@ impl SingleLoss {
         if cluster.witnesses.is_empty() {
             return;
         }
+        self.record_stalls(cluster);
         for member in cluster.members.values() {
             if let Some(process) = member.process()
                 && cluster.invariants.holds_all_committed(member.durable.log_terms())
@@ -112,6 +121,30 @@ impl SingleLoss {
         }
         if cluster.invariants.commit_index() > lost.committed {
             lost.progress_at.get_or_insert(cluster.now);
+        }
+    }
+
+    /// A burst of commands can stall a follower on a narrow link. The leader may then continue with the witness
+    /// (rule WI.2), so that follower must catch up again.
+    fn record_stalls(&mut self, cluster: &Cluster<'_, impl StateMachine>) {
+        let Some(leader) = cluster.leader_of(cluster.main_group()) else { return };
+        let (raft, now) = (leader.raft(), cluster.now);
+        let config = raft.config();
+        // The leader counts heartbeats, and the first of them may be due at once.
+        let heartbeats = (config.election_timeout_us / 2 / config.heartbeat_interval_us).max(2);
+        let stall_us = (heartbeats - 1) * config.heartbeat_interval_us;
+        for (id, progress) in raft.followers() {
+            let last = progress.match_index();
+            let known = self.acknowledgements.get(&id);
+            match known.filter(|known| known.last == last && last < raft.last().index) {
+                Some(known) if now - known.next_due_since >= stall_us => {
+                    self.caught_up_at.retain(|process, _| process.member != id);
+                }
+                Some(_) => {}
+                None => {
+                    self.acknowledgements.insert(id, Acknowledgement { last, next_due_since: now });
+                }
+            }
         }
     }
 
