@@ -88,6 +88,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         member.wiped.push((member.incarnation, durable.log_terms().clone()));
         (member.copy, member.join) = (None, None);
         member.damage = DiskDamage::None;
+        member.unrepaired.clear();
         if !hide {
             member.start_mode = start_mode;
             member.incarnation = member.random.draw();

@@ -295,8 +295,8 @@ impl Socket {
                     own.stage != Stage::Open || own.expected.is_empty() && !is_other_closed,
                     || {
                         format!(
-                            "stream {} stalls: its {end:?} lacks {} bytes, or the end of the stream",
- id.0,
+                            "stream {} stalls: its {end:?} lacks {} bytes, or its end",
+                            id.0,
                             own.expected.len()
                         )
                     },
