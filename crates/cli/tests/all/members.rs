@@ -3,8 +3,9 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::{
-    Client, DRIFTLESS, command, driftless, eventually, failed, once_healthy, succeeded,
+    Client, DRIFTLESS, command, driftless, eventually, failed, once_healthy, signal, succeeded,
 };
+use rustix::process::Signal;
 use serde_json::Value;
 use std::path::Path;
 
@@ -258,7 +259,11 @@ fn an_old_copy_of_a_disk_is_refused() {
     let others = ["n1", "n2", "n3"].into_iter().filter(|name| *name != leader);
     let [copied, stopped] = others.collect::<Vec<_>>()[..] else { panic!("two followers") };
     let (directory, older) = (cluster.data_dir(copied), cluster.data_dir("older"));
+    // A running member renames files while they are copied.
+    let pid = cluster.process(copied).pid();
+    signal(pid, Signal::STOP);
     copy(&directory, &older);
+    signal(pid, Signal::CONT);
     cluster.kill(stopped);
     for number in 1..=20 {
         cluster.exec(&["put", "a", &number.to_string()]);
