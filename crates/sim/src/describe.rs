@@ -82,7 +82,7 @@ pub(crate) fn describe_answer(answer: &Answer) -> String {
     }
 }
 
-/// What a subscriber has got.
+/// The events, the gap or the error that a subscriber has received.
 pub(crate) fn describe_delivery(delivery: &Result<Delivery, CallError>) -> String {
     match delivery {
         Ok(Delivery { through, events: Some(events), .. }) => {

@@ -49,8 +49,8 @@ pub(crate) struct SimMember<M: StateMachine> {
     pub(crate) copy: Option<DiskCopy>,
     /// Whether its disk holds wrong data.
     pub(crate) damage: DiskDamage,
-    /// The damaged entries that it has found, and has not written again. A snapshot or a truncation may drop them
-    /// instead, and a crash before that is durable brings them back.
+    /// The damaged entries that the member has found, and has not written again. A snapshot or a truncation may
+    /// drop them instead, and a crash before that is durable brings them back.
     pub(crate) unrepaired: BTreeSet<Position>,
     /// Set while durable data is lost and the member has not recovered its role.
     pub(crate) lost: Option<Lost>,
