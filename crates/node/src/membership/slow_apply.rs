@@ -6,7 +6,8 @@
 //!
 //! For example, the leader first asks after 1 s. If a voter confirms at once, the leader hands over
 //! after 2 s. If a command takes 3 s on a voter, the leader has 6 s to finish it. That also holds if the voter
-//! took 3 s for another recent batch: members that are blocked in turn are equally slow.
+//! took 3 s for another recent batch: members that are blocked in turn are equally slow. A voter that has
+//! given up the leadership because of its disk counts as the slowest, because it would hand the leadership back.
 
 use driftless_raft::{Index, NodeId, Time};
 use std::collections::BTreeMap;
@@ -20,6 +21,8 @@ const QUESTIONS: u64 = 4;
 const GRACE_MAX: u64 = 10;
 /// A member remembers its longest batch for this many times its duration.
 const REMEMBERED_TIMES: u64 = 8;
+/// A slow disk has recovered if it has not stalled for this many of the times after which a batch is slow.
+const DISK_RECOVERS_AFTER: u64 = 20;
 
 /// The duration of the current batch, and the voters that have finished it.
 #[derive(Debug)]
@@ -32,6 +35,8 @@ pub(crate) struct SlowApply {
     longest_us: u64,
     /// When the last batch has ended that took at least half as long.
     long_at: Time,
+    /// Until when this member would probably give up the leadership again because of its disk.
+    has_slow_disk_until: Time,
     /// The entry about which a leader has asked last, and when it first did.
     question: Option<(Index, Time)>,
 }
@@ -63,6 +68,7 @@ impl SlowApply {
             transfer_until: Time(0),
             longest_us: 0,
             long_at: Time(0),
+            has_slow_disk_until: Time(0),
             question: None,
         }
     }
@@ -82,6 +88,14 @@ impl SlowApply {
         }
     }
 
+    /// The disk has stalled, so that another member should lead. Only a leader has compared its disk with the
+    /// others, so the stall of a follower merely shows that a slow disk has not recovered.
+    pub(crate) fn disk_stalled(&mut self, now: Time, leads: bool) {
+        if leads || now < self.has_slow_disk_until {
+            self.has_slow_disk_until = now.after(DISK_RECOVERS_AFTER * self.slow_after_us);
+        }
+    }
+
     fn recent_longest_us(&self, now: Time) -> u64 {
         if now.since(self.long_at) < REMEMBERED_TIMES * self.longest_us {
             self.longest_us
@@ -95,7 +109,12 @@ impl SlowApply {
     pub(crate) fn on_question(&mut self, now: Time, last: Index) -> bool {
         self.question.take_if(|(about, _)| *about != last);
         let (_, first_at) = *self.question.get_or_insert((last, now));
-        self.slow_after_us + now.since(first_at) >= self.recent_longest_us(now)
+        let own_us = if now < self.has_slow_disk_until {
+            GRACE_MAX * self.slow_after_us
+        } else {
+            self.recent_longest_us(now)
+        };
+        self.slow_after_us + now.since(first_at) >= own_us
     }
 
     /// The whole process was paused, which says nothing about the state machine.

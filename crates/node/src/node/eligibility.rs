@@ -134,6 +134,7 @@ impl Node {
             }
         };
         if self.storage.stalls.gives_up(moment.now, raft.role(), progress) && self.could_lead() {
+            self.slow_apply.disk_stalled(moment.now, raft.role() == Role::Leader);
             self.avoid_full_successors(moment, actions);
             self.step(moment, Input::DiskStalled, actions);
         }

@@ -278,7 +278,14 @@ impl Cluster {
         for action in actions {
             let member = self.members.get_mut(&id).expect("a member");
             let event = match action {
-                Action::Log(job) => Some(Event::Log(log_job(member, job))),
+                Action::Log(job) => {
+                    let done = log_job(member, job);
+                    if let Some(waiting) = &mut member.stalled {
+                        waiting.push(done);
+                        continue;
+                    }
+                    Some(Event::Log(done))
+                }
                 Action::Apply(job) => {
                     let first = member.machine.seen.len();
                     member.machine.seen.extend(job.commands);

@@ -61,6 +61,8 @@ pub(super) struct TestMember {
     /// Whether the test itself reports applied batches. The replies are in `batch` until then.
     pub(super) applies_wait: bool,
     pub(super) batch: Option<Vec<Bytes>>,
+    /// Set while its disk stalls. The results of its log jobs wait here.
+    pub(super) stalled: Option<Vec<LogDone>>,
     /// Whether its state machine never finishes loading a snapshot.
     pub(super) loads_hang: bool,
     /// Whether its snapshot is damaged.
@@ -96,6 +98,7 @@ impl TestMember {
             drops_replies: false,
             applies_wait: false,
             batch: None,
+            stalled: None,
             loads_hang: false,
             snapshot_damaged: false,
             answers: BTreeMap::new(),

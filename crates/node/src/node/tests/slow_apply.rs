@@ -54,6 +54,20 @@ impl Cluster {
         leader
     }
 
+    /// Proposes a command, for whose sync these members need 0.7 s.
+    fn propose_with_stall(&mut self, token: u64, ids: &[u64]) {
+        for id in ids {
+            self.members.get_mut(id).expect("a member").stalled = Some(Vec::new());
+        }
+        self.propose(self.leader(), token, "command");
+        self.advance(7 * SECOND / 10);
+        for &id in ids {
+            let waiting = self.members.get_mut(&id).expect("a member").stalled.take();
+            self.queue.extend(waiting.into_iter().flatten().map(|done| (id, Event::Log(done))));
+        }
+        self.settle();
+    }
+
     #[track_caller]
     fn assert_no_election(&mut self, micros: u64) {
         let term = self.highest_term();
@@ -268,4 +282,66 @@ fn members_that_are_equally_slow_keep_their_leader_until_it_hangs() {
     assert_eq!(run(&mut cluster, None), term);
     let leader = cluster.leader();
     assert_eq!(run(&mut cluster, Some(leader)), term.next());
+}
+
+#[test]
+fn three_members_with_slow_disks_or_slow_state_machines_settle_on_a_leader() {
+    assert_leadership_settles(3);
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn five_members_with_slow_disks_or_slow_state_machines_settle_on_a_leader() {
+    assert_leadership_settles(5);
+}
+
+/// Each member has a slow disk, a slow state machine or neither, in all combinations.
+fn assert_leadership_settles(size: u32) {
+    for combination in 0..3_u64.pow(size) {
+        let with = |digit| -> Vec<u64> {
+            let ids = (1..=size).filter(|id| combination / 3_u64.pow(id - 1) % 3 == digit);
+            ids.map(u64::from).collect()
+        };
+        let (disks, machines, healthy) = (with(0), with(1), with(2));
+        let mut cluster = elected(size.into(), options);
+        let mut terms = Vec::new();
+        // The rounds last for longer than a member remembers one stall.
+        for round in 0..30 {
+            cluster.block(machines.iter().copied());
+            cluster.propose_with_stall(round, &disks);
+            cluster.advance(3 * SECOND);
+            for &id in &machines {
+                cluster.unblock(id);
+            }
+            terms.push(cluster.highest_term());
+        }
+        let faults = format!("slow disks: {disks:?}, slow state machines: {machines:?}");
+        assert_eq!(terms[5], terms[29], "{faults}");
+        assert!(healthy.is_empty() || !machines.contains(&cluster.leader()), "{faults}");
+    }
+}
+
+#[test]
+fn a_leader_that_gave_up_for_its_disk_still_replaces_a_blocked_successor() {
+    for (since_stall_us, expected_us) in [(SECOND, 20 * SECOND), (21 * SECOND, 2 * SECOND)] {
+        let mut cluster = elected(3, options);
+        let (first, others) = (cluster.leader(), cluster.followers());
+        cluster.propose_with_stall(0, &[first]);
+        cluster.advance(since_stall_us);
+        assert_ne!(cluster.leader(), first);
+        cluster.block(others);
+        cluster.block_leader();
+        cluster.assert_no_election(expected_us - SECOND);
+        cluster.advance(2 * SECOND);
+        assert_eq!(cluster.leader(), first);
+    }
+}
+
+#[test]
+fn a_stall_of_all_disks_does_not_delay_a_later_hand_over() {
+    let mut cluster = elected(3, options);
+    cluster.propose_with_stall(0, &[1, 2, 3]);
+    let old = cluster.block_leader();
+    cluster.advance(3 * SECOND);
+    assert_ne!(cluster.leader(), old);
 }
