@@ -31,7 +31,6 @@ stalls! {
     DistantWinner: "A member behind slow links wins each election against slow disks",
     TinyWindow: "A host with a tiny window does not catch up under packet loss",
     Leaders: "The leader changes again and again",
-    NoFitLeader: "The leadership alternates between a slow disk and a slow state machine",
     HandOver: "A leader hands over to a member that cannot lead",
     DeadQuorum: "A change has made a group depend on a dead member",
     Transfer: "A transfer of the leadership does not succeed",

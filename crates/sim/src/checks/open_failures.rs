@@ -30,16 +30,3 @@ pub(crate) fn service_stall(cluster: &Cluster<'_, impl StateMachine>, group: Gro
         Stall::Service
     }
 }
-
-/// The kind of the failure if `group` has too many leaders.
-pub(crate) fn leaders_stall(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> Stall {
-    let members = || cluster.replicas(group).map(|(it, _)| it.process.member);
-    let slow_disk = |id| cluster.lasting.disk_us.contains_key(&id);
-    let slow_machine = |id| cluster.lasting.machine_us.contains_key(&id);
-    let has_no_fit_member = members().all(|id| slow_disk(id) || slow_machine(id));
-    if has_no_fit_member && !members().all(slow_disk) && !members().all(slow_machine) {
-        Stall::NoFitLeader
-    } else {
-        Stall::Leaders
-    }
-}

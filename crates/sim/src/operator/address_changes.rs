@@ -101,6 +101,13 @@ impl Operator {
         cluster.after(ANNOUNCE_INTERVAL_US, OperatorEvent::AnnounceAddress(id));
     }
 
+    /// A member must not move while another member has moved without an announcement: neither
+    /// would know the address of the other.
+    pub(super) fn holds_back(&self, how: AddressChange) -> bool {
+        how == AddressChange::Announced
+            && self.address_changes.values().any(|other| *other == AddressChange::Done)
+    }
+
     /// The new address of a member is committed. An announced move takes effect now.
     pub(super) fn on_address_committed(
         &mut self,
@@ -113,11 +120,7 @@ impl Operator {
         if announced_address(cluster, id, how) != address {
             return;
         }
-        // The member must not move while another member has moved without an announcement: neither
-        // would know the address of the other.
-        if how == AddressChange::Announced
-            && self.address_changes.values().any(|other| *other == AddressChange::Done)
-        {
+        if self.holds_back(how) {
             return;
         }
         self.address_changes.remove(&id);

@@ -69,7 +69,7 @@ impl KnownGroups {
                 ensure!(
                     reply == Reply::Done,
                     ChangeIsDone,
-                    "deleting group {}: {reply:?}",
+                    "the metadata group refuses to delete group {}, with the reply {reply:?}",
                     group.0
                 );
                 cluster.count_on_hosts(HostSituation::GroupDeleted);

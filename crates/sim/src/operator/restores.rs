@@ -17,7 +17,7 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Index, NodeId};
 use driftless_node::{Replay, SnapshotDone, SnapshotPort};
 use std::collections::BTreeMap;
-use std::fmt::Debug;
+use std::fmt::Display;
 use std::io::Cursor;
 
 /// The groups that a file must have, each with the number of its first commands that must be there.
@@ -121,7 +121,8 @@ fn load(
     };
     match SnapshotPort::new(opened_store(disk.clone()), stored.group).load(meta, machine) {
         SnapshotDone::Loaded { result: Ok(Some(sidecar)) } => Ok(sidecar),
-        other => Err(failed(other)),
+        SnapshotDone::Loaded { result: Err(error) } => Err(failed(error)),
+        _ => Err(failed("a snapshot is missing")),
     }
 }
 
@@ -142,6 +143,6 @@ fn commands_in(
         .collect())
 }
 
-fn failed(error: impl Debug) -> Breach {
-    Breach(Property::Starts, format!("a restore fails: {error:?}"))
+fn failed(error: impl Display) -> Breach {
+    Breach(Property::Starts, format!("a restore fails: {error}"))
 }

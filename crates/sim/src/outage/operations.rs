@@ -43,16 +43,16 @@ pub(super) fn operations_ended(
                 .map_err(|why| why + &describe_group(cluster, group))?;
         }
     }
-    let mut moved = operator.members_with_new_addresses();
-    let is_owed =
-        serving_leader(cluster, main_group).is_some() && moved.all(|id| works(cluster, id));
-    require(!is_owed || !operator.changes_addresses(), Stall::Address, || {
-        let moved = list(operator.members_with_new_addresses());
-        format!(
-            "the address of member {moved} is not committed.{}",
-            describe_group(cluster, main_group)
-        )
-    })
+    let has_leader = serving_leader(cluster, main_group).is_some();
+    for id in operator.members_with_new_addresses() {
+        require(!has_leader || !works(cluster, id), Stall::Address, || {
+            format!(
+                "the address of member {id} is not committed.{}",
+                describe_group(cluster, main_group)
+            )
+        })?;
+    }
+    Ok(())
 }
 
 fn ended_in(cluster: &Cluster<'_, impl StateMachine>, group: GroupId, leader: &Raft) -> Condition {
@@ -75,7 +75,13 @@ fn ended_in(cluster: &Cluster<'_, impl StateMachine>, group: GroupId, leader: &R
     };
     let moving = host.core.directory().read(|state| state.group(group).ok()?.moving.clone());
     let Some(moving) = moving else { return Ok(()) };
-    require(!moving.hosts.iter().all(|id| works(cluster, *id)), Stall::Move, || {
+    let (working, failed): (Vec<NodeId>, Vec<NodeId>) =
+        moving.hosts.iter().partition(|id| works(cluster, **id));
+    let stays = |host: &NodeId| {
+        membership.voters.iter().any(|id| host_of(*id) == *host && membership.may_lead(*id))
+    };
+    let is_owed = working.len() > failed.len() && failed.iter().all(stays);
+    require(!is_owed, Stall::Move, || {
         format!("group {} does not reach the hosts {}.", group.0, list(&moving.hosts))
     })
 }
