@@ -7,7 +7,7 @@ use crate::engine::event::{FaultEnd, HostWork, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::operator::Operator;
 use crate::report::HostSituation;
-use driftless_host::internal::{HostEvent, MemberEvent};
+use driftless_host::internal::{HostEvent, MemberEvent, host_of};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
 
@@ -64,6 +64,11 @@ impl GroupRecovery {
             && let Some(Ok(plan)) =
                 cluster.survey().plan_recoveries(Some(self.group)).remove(&self.group)
         {
+            let leader = cluster.leader_of(self.group).map(|node| host_of(node.raft().id()));
+            assert!(
+                is_ordered || leader.is_none_or(|host| host == self.survivor.member),
+                "the checks take a stopped leader for a running one"
+            );
             operator.change_directory(cluster, plan.command);
             let crash_us = cluster.random.below(cluster.plan.election_timeout_us);
             cluster.after(crash_us, FaultEnd::Restart(self.survivor));

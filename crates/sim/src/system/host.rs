@@ -73,6 +73,9 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
             HostWork::Job(job) => self.run_job(process, job),
             HostWork::LateResult(done) => self.complete_job(process, *done),
             HostWork::Operator(event) => {
+                if let HostEvent::Member(group, MemberEvent::Stop) = *event {
+                    self.cluster.host(process).stopping.insert(group);
+                }
                 self.cluster.step_host(process, *event);
                 self.flush_soon(process)
             }
@@ -109,7 +112,8 @@ impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
     /// Ends the turn of a host: executes its actions, and checks the members that have worked.
     pub(super) fn flush_host(&mut self, process: Process) -> Check {
         let id = process.member;
-        let mut end = TurnEnd::default();
+        let ended = std::mem::take(&mut self.cluster.host(process).stopping);
+        let mut end = TurnEnd { ended, ..TurnEnd::default() };
         for action in self.cluster.flush_host(process) {
             self.execute(process, action, &mut end)?;
         }

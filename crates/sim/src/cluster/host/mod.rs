@@ -25,6 +25,8 @@ pub(crate) struct SimHost<M: StateMachine> {
     pub(crate) is_upgraded: bool,
     /// The members of hosted groups that have started, and have not stopped.
     pub(crate) members: BTreeMap<GroupId, HostedMember<M>>,
+    /// The groups whose members the application has stopped in this turn. No action reports that.
+    pub(crate) stopping: BTreeSet<GroupId>,
     /// The tasks of the log's current batch.
     pub(super) log_tasks: Vec<LogTask>,
     /// When that batch began.

@@ -63,6 +63,7 @@ impl<M: StateMachine> Cluster<'_, M> {
             is_serving: false,
             is_upgraded: self.upgraded_hosts.contains(&id),
             members: BTreeMap::new(),
+            stopping: BTreeSet::new(),
             log_tasks: Vec::new(),
             log_began_at: 0,
             later_log_tasks: Vec::new(),
