@@ -35,7 +35,8 @@ pub(crate) struct SlowApply {
     longest_us: u64,
     /// When the last batch has ended that took at least half as long.
     long_at: Time,
-    /// Until when this member would probably give up the leadership again because of its disk.
+    /// Until when this member would probably give up the leadership again because of its disk. During a stall,
+    /// that time has no limit.
     has_slow_disk_until: Time,
     /// The entry about which a leader has asked last, and when it first did.
     question: Option<(Index, Time)>,
@@ -88,11 +89,17 @@ impl SlowApply {
         }
     }
 
-    /// The disk has stalled, so that another member should lead. Only a leader has compared its disk with the
-    /// others, so the stall of a follower merely shows that a slow disk has not recovered.
-    pub(crate) fn disk_stalled(&mut self, now: Time, leads: bool) {
-        if leads || now < self.has_slow_disk_until {
-            self.has_slow_disk_until = now.after(DISK_RECOVERS_AFTER * self.slow_after_us);
+    /// This member gives up the leadership, because its disk is stalled.
+    pub(crate) fn gave_up_for_disk(&mut self) {
+        self.has_slow_disk_until = Time(u64::MAX);
+    }
+
+    /// A stall of the disk has begun or ended. The other disks may stall too, so this only delays the recovery
+    /// of a disk that already counts as slow.
+    pub(crate) fn observe_disk(&mut self, now: Time, is_stalled: bool) {
+        if now < self.has_slow_disk_until {
+            let recovers_at = now.after(DISK_RECOVERS_AFTER * self.slow_after_us);
+            self.has_slow_disk_until = if is_stalled { Time(u64::MAX) } else { recovers_at };
         }
     }
 
@@ -105,7 +112,7 @@ impl SlowApply {
     }
 
     /// The leader asks about its batch that ends with `last`. Returns whether that batch has taken at least as long
-    /// as any recent batch of this member.
+    /// as any recent batch of this member. A slow disk counts as a batch of the maximum duration.
     pub(crate) fn on_question(&mut self, now: Time, last: Index) -> bool {
         self.question.take_if(|(about, _)| *about != last);
         let (_, first_at) = *self.question.get_or_insert((last, now));

@@ -108,6 +108,7 @@ impl Node {
     pub(super) fn check_disk_stall(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         if let Some(is_stalled) = self.storage.stalls.update(moment.now) {
             actions.push(Action::Report(Report::Disk { is_stalled }));
+            self.slow_apply.observe_disk(moment.now, is_stalled);
             self.allow_leading(moment, actions);
         }
         let (raft, space) = (&self.raft, &self.storage.space);
@@ -134,7 +135,9 @@ impl Node {
             }
         };
         if self.storage.stalls.gives_up(moment.now, raft.role(), progress) && self.could_lead() {
-            self.slow_apply.disk_stalled(moment.now, raft.role() == Role::Leader);
+            if raft.role() == Role::Leader {
+                self.slow_apply.gave_up_for_disk();
+            }
             self.avoid_full_successors(moment, actions);
             self.step(moment, Input::DiskStalled, actions);
         }

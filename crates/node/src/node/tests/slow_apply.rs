@@ -10,6 +10,8 @@ use driftless_raft::{Change, NodeId, Term};
 use std::collections::BTreeMap;
 
 const SECOND: u64 = 1_000_000;
+/// A leader gives up in a stall of this duration, if the other disks are fast.
+const STALL_US: u64 = 700_000;
 
 fn quiescing(id: NodeId) -> NodeOptions {
     let mut options = options(id);
@@ -54,13 +56,13 @@ impl Cluster {
         leader
     }
 
-    /// Proposes a command, for whose sync these members need 0.7 s.
-    fn propose_with_stall(&mut self, token: u64, ids: &[u64]) {
+    /// Proposes a command, for whose sync these members need `stall_us`.
+    fn propose_with_stall(&mut self, token: u64, ids: &[u64], stall_us: u64) {
         for id in ids {
             self.members.get_mut(id).expect("a member").stalled = Some(Vec::new());
         }
         self.propose(self.leader(), token, "command");
-        self.advance(7 * SECOND / 10);
+        self.advance(stall_us);
         for &id in ids {
             let waiting = self.members.get_mut(&id).expect("a member").stalled.take();
             self.queue.extend(waiting.into_iter().flatten().map(|done| (id, Event::Log(done))));
@@ -308,7 +310,7 @@ fn assert_leadership_settles(size: u32) {
         // The rounds last for longer than a member remembers one stall.
         for round in 0..30 {
             cluster.block(machines.iter().copied());
-            cluster.propose_with_stall(round, &disks);
+            cluster.propose_with_stall(round, &disks, STALL_US);
             cluster.advance(3 * SECOND);
             for &id in &machines {
                 cluster.unblock(id);
@@ -323,10 +325,15 @@ fn assert_leadership_settles(size: u32) {
 
 #[test]
 fn a_leader_that_gave_up_for_its_disk_still_replaces_a_blocked_successor() {
-    for (since_stall_us, expected_us) in [(SECOND, 20 * SECOND), (21 * SECOND, 2 * SECOND)] {
+    for (stall_us, since_stall_us, expected_us) in [
+        (STALL_US, SECOND, 20 * SECOND),
+        (25 * SECOND, SECOND, 20 * SECOND),
+        (STALL_US, 21 * SECOND, 2 * SECOND),
+        (25 * SECOND, 21 * SECOND, 2 * SECOND),
+    ] {
         let mut cluster = elected(3, options);
         let (first, others) = (cluster.leader(), cluster.followers());
-        cluster.propose_with_stall(0, &[first]);
+        cluster.propose_with_stall(0, &[first], stall_us);
         cluster.advance(since_stall_us);
         assert_ne!(cluster.leader(), first);
         cluster.block(others);
@@ -340,7 +347,7 @@ fn a_leader_that_gave_up_for_its_disk_still_replaces_a_blocked_successor() {
 #[test]
 fn a_stall_of_all_disks_does_not_delay_a_later_hand_over() {
     let mut cluster = elected(3, options);
-    cluster.propose_with_stall(0, &[1, 2, 3]);
+    cluster.propose_with_stall(0, &[1, 2, 3], STALL_US);
     let old = cluster.block_leader();
     cluster.advance(3 * SECOND);
     assert_ne!(cluster.leader(), old);
