@@ -46,6 +46,8 @@ pub trait App: Default + Serialize + DeserializeOwned + Send + Sync + 'static {
     }
 
     /// Whether a command makes the state smaller. When disks are nearly full, only these are accepted.
+    ///
+    /// This function must not block, because it can run on the thread that sends heartbeats.
     fn frees_space(command: &Self::Command) -> bool {
         let _ = command;
         false

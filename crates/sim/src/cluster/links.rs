@@ -184,7 +184,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         ensure!(
             cut_at == Some(Ok(bytes.len())),
             NoPanic,
-            "member {} writes a frame of {} bytes whose header does not state that length",
+            "member {} writes {} bytes that the other end splits at {cut_at:?}",
             process.member,
             bytes.len()
         );
