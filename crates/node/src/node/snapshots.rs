@@ -114,6 +114,7 @@ impl Node {
         // continues then. A delegate may not know that the leader has replaced it.
         let is_crossed =
             self.snapshots.acknowledged(moment.now, from, received) && leader != self.raft.id();
+        let progress = Input::SnapshotProgress { to: from, term: ours, snapshot: last, received };
         if term > ours {
             let why = format!("the follower is already in term {term}");
             self.sending_failed(moment, from, ours, why, actions);
@@ -124,6 +125,8 @@ impl Node {
             self.snapshots.end_sending(from);
             let for_leader = self.other_than_me(leader).filter(|leader| *leader != from);
             actions.push(Action::Report(Report::SnapshotSent { to: from, for_leader }));
+            // The leader learns from this which entries to keep, and the last chunk may be the only one.
+            self.step(moment, progress, actions);
             let outcome = SnapshotOutcome::Delivered;
             self.step(moment, Input::SnapshotSent { to: from, term: ours, outcome }, actions);
         } else {
@@ -134,8 +137,7 @@ impl Node {
                 window.acknowledge(moment.now, (last, received), delay_us);
             }
             self.read_chunk(from, actions);
-            let input = Input::SnapshotProgress { to: from, term: ours, snapshot: last, received };
-            self.step(moment, input, actions);
+            self.step(moment, progress, actions);
         }
     }
 

@@ -112,6 +112,44 @@ fn a_lagging_follower_receives_a_snapshot_in_chunks() {
 }
 
 #[test]
+fn the_log_is_retained_while_a_follower_installs_a_snapshot_of_any_size() {
+    let one_chunk = |id| NodeOptions { snapshot_chunk_bytes: 1 << 20, ..frequent_snapshots(id) };
+    for options in [frequent_snapshots, one_chunk] {
+        let mut cluster = elected(3, options);
+        let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
+        let newest = |cluster: &Cluster, id: u64| {
+            cluster.members[&id].disk.snapshot.as_ref().map(|(meta, ..)| meta.last)
+        };
+        let mut tokens = 0..;
+        let mut write = |cluster: &mut Cluster| {
+            cluster.propose(leader, tokens.next().expect("it has no end"), "command");
+        };
+        cluster.kill(follower);
+        while newest(&cluster, leader).is_none_or(|last| last.index.0 < 30) {
+            write(&mut cluster);
+        }
+        for _ in 0..8 {
+            write(&mut cluster);
+        }
+        cluster.start(follower);
+        cluster.members.get_mut(&follower).expect("a member").stalled = Some(Vec::new());
+        cluster.run_until(|cluster| newest(cluster, follower).is_some());
+        cluster.settle();
+
+        let before = newest(&cluster, leader);
+        while newest(&cluster, leader) == before {
+            write(&mut cluster);
+        }
+        let results = cluster.members.get_mut(&follower).and_then(|it| it.stalled.take());
+        cluster.queue.extend(results.into_iter().flatten().map(|it| (follower, Event::Log(it))));
+        cluster.advance(2_000_000);
+        let chunk_bytes = options(NodeId(leader)).snapshot_chunk_bytes;
+        assert_eq!(cluster.members[&follower].loads, 1, "with chunks of {chunk_bytes} bytes");
+        cluster.assert_same_state();
+    }
+}
+
+#[test]
 fn a_snapshot_for_space_does_not_keep_the_log_for_a_long_transfer() {
     let mut cluster = elected(3, frequent_snapshots);
     let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
