@@ -33,20 +33,26 @@ pub fn begin_with_snapshot(
 }
 
 /// Makes this member the only one of its group, as [`recovery`](crate::recovery) does for a stopped member. The caller
-/// must keep the other members away for good. It has no effect on a full disk or a damaged log.
+/// must keep the other members away for good. It must also repeat the call, which has no effect on a damaged log, and
+/// only claims space if the log has too little.
 pub fn continue_alone(node: &mut Node, moment: Moment, actions: &mut Vec<Action>) {
     if node.lifecycle.has_stopped() || node.storage.repair.is_repairing() {
         return;
     }
     let term = node.raft.term().next();
     let prev_log = node.raft.last();
-    let entries = entries_to_continue_alone(
+    let entries: Vec<_> = entries_to_continue_alone(
         node.peers.identity(),
         node.raft.membership(),
         prev_log.index,
         term,
     )
     .into();
+    // A new term without its entries would use up the space that the next attempt needs.
+    if node.storage.space.fitting(&entries) < entries.len() {
+        node.claim_space_for(&entries, actions);
+        return;
+    }
     let leader_commit = node.raft.commit_index();
     let append = PeerFrame::Append { term, prev_log, leader_commit, round: Round(0), entries };
     receive_from_operator(node, moment, append, actions);

@@ -211,15 +211,19 @@ impl Node {
         if fitting == entries.len() {
             return;
         }
-        let bytes = entries[fitting..].iter().map(|entry| entry_bytes(entry.payload.len())).sum();
-        if let Some(job) = self.storage.space.request_claim(bytes) {
-            actions.push(Action::Log(job));
-        }
+        self.claim_space_for(&entries[fitting..], actions);
         entries.truncate(fitting);
         let last = Index(prev_log.index.0 + fitting as u64);
         self.storage.space.dropped(now, last.next());
         runs.cut_after(last);
         memberships.cut_after(last);
         *leader_commit = (*leader_commit).min(last);
+    }
+
+    pub(super) fn claim_space_for(&mut self, entries: &[Entry], actions: &mut Vec<Action>) {
+        let bytes = entries.iter().map(|entry| entry_bytes(entry.payload.len())).sum();
+        if let Some(job) = self.storage.space.request_claim(bytes) {
+            actions.push(Action::Log(job));
+        }
     }
 }

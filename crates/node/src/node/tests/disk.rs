@@ -5,6 +5,7 @@ use super::member::AMPLE;
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::sidecar;
+use crate::node::forced::continue_alone;
 use crate::port::{
     Answer, ClientRequest, Event, LogDone, MemberChange, NodeOptions, Report, RequestError,
     RequestToken, StopReason,
@@ -59,6 +60,38 @@ pub(super) fn set_room(cluster: &mut Cluster, ids: impl IntoIterator<Item = u64>
         cluster.queue.push_back((id, Event::Log(LogDone::Room(room))));
     }
     cluster.settle();
+}
+
+/// A host repeats the attempt whenever the term changes, so a new term alone would make it spin.
+#[test]
+fn a_survivor_begins_no_term_until_its_log_has_space_for_the_recovery() {
+    let attempt = |cluster: &mut Cluster, id: u64| {
+        let (moment, mut actions) = (cluster.moment(), Vec::new());
+        let node = cluster.members.get_mut(&id).and_then(|it| it.node.as_mut()).expect("it runs");
+        let before = (node.raft.term(), node.raft.last());
+        continue_alone(node, moment, &mut actions);
+        let is_alone = node.raft.membership().iter().count() == 1;
+        assert!(is_alone || (node.raft.term(), node.raft.last()) == before);
+        cluster.carry_out(id, actions);
+        cluster.flush(id);
+        cluster.settle();
+        is_alone
+    };
+    for claimed_bytes in (0..1_000).step_by(25) {
+        let mut cluster = elected(3, options);
+        let (leader, followers) = (cluster.leader(), cluster.followers());
+        let survivor = followers[0];
+        cluster.propose(leader, 1, "one");
+        cluster.kill(followers[1]);
+        cluster.kill(leader);
+        set_room(&mut cluster, [survivor], Room { claimed_bytes, low_space: false });
+        // The log gets more space if the node asks for it.
+        cluster.members.get_mut(&survivor).expect("a member").room = AMPLE;
+        assert!((0..2).any(|_| attempt(&mut cluster, survivor)), "with {claimed_bytes} bytes");
+        cluster.advance(3_000_000);
+        cluster.propose(survivor, 2, "two");
+        cluster.assert_applied(survivor, 2, "2");
+    }
 }
 
 /// No disk has space for entries, and the leader crashes. The next leader commits the empty entry
