@@ -23,6 +23,8 @@ impl Operator {
         let incarnation = member.incarnation;
         let is_back = membership.readmitted.get(&id) == Some(&incarnation);
         let change = if !membership.contains(id) {
+            // It may have lost its disk while its addition was not committed yet.
+            cluster.after(READMISSION_CHECK_US, OperatorEvent::Readmit(id));
             return;
         } else if !is_back {
             Change::Readmit { id, incarnation }
