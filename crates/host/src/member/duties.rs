@@ -83,7 +83,7 @@ impl Duties {
         }
         node.set_moving(shared.directory.read(|state| state.is_moving(self.group)));
         if self.must_continue_alone(node, shared) {
-            // A full disk may keep the node from doing so.
+            // The log may be damaged or full, or may have to claim space first.
             self.stage = Stage::CheckAt(shared.now.after(shared.election_timeout_us()));
             return Some(NodeDuty::ContinueAlone);
         }

@@ -33,8 +33,8 @@ pub fn begin_with_snapshot(
 }
 
 /// Makes this member the only one of its group, as [`recovery`](crate::recovery) does for a stopped member. The caller
-/// must keep the other members away for good. It must also repeat the call, which has no effect on a damaged log, and
-/// only claims space if the log has too little.
+/// must keep the other members away for good. The call has no effect on a damaged log, and only claims space if its
+/// entries do not fit. The caller must repeat it until the member is alone.
 pub fn continue_alone(node: &mut Node, moment: Moment, actions: &mut Vec<Action>) {
     if node.lifecycle.has_stopped() || node.storage.repair.is_repairing() {
         return;

@@ -125,7 +125,7 @@ impl Node {
             self.snapshots.end_sending(from);
             let for_leader = self.other_than_me(leader).filter(|leader| *leader != from);
             actions.push(Action::Report(Report::SnapshotSent { to: from, for_leader }));
-            // The leader learns from this which entries to keep, and the last chunk may be the only one.
+            // The leader derives the follower's lag from the progress, and a small snapshot has no earlier chunk.
             self.step(moment, progress, actions);
             let outcome = SnapshotOutcome::Delivered;
             self.step(moment, Input::SnapshotSent { to: from, term: ours, outcome }, actions);

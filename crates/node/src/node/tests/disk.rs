@@ -62,7 +62,7 @@ pub(super) fn set_room(cluster: &mut Cluster, ids: impl IntoIterator<Item = u64>
     cluster.settle();
 }
 
-/// A host repeats the attempt whenever the term changes, so a new term alone would make it spin.
+/// A host repeats the attempt whenever the term changes, so a new term without its entries would cause a busy loop.
 #[test]
 fn a_survivor_begins_no_term_until_its_log_has_space_for_the_recovery() {
     let attempt = |cluster: &mut Cluster, id: u64| {

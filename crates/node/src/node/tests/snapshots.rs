@@ -128,6 +128,7 @@ fn the_log_is_retained_while_a_follower_installs_a_snapshot_of_any_size() {
         while newest(&cluster, leader).is_none_or(|last| last.index.0 < 30) {
             write(&mut cluster);
         }
+        // The leader keeps twice the entries that follow the snapshot at its delivery.
         for _ in 0..8 {
             write(&mut cluster);
         }
