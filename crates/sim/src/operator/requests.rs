@@ -149,10 +149,13 @@ impl Operator {
         membership: &Membership,
         changes: &[Change],
     ) -> bool {
-        let Ok(after) = membership.changed(changes) else { return true };
-        let witnesses = after.voters.intersection(&after.witnesses).count();
-        let left = after.voters.len().saturating_sub(self.possibly_removed);
-        !cluster.plan.loses_disks || tolerates_loss(left, witnesses)
+        let keeps_enough = |before: &Membership| {
+            let Ok(after) = before.changed(changes) else { return true };
+            let witnesses = after.voters.intersection(&after.witnesses).count();
+            tolerates_loss(after.voters.len().saturating_sub(self.possibly_removed), witnesses)
+        };
+        // Without a leader, `membership` may come from a member that is far behind.
+        !cluster.plan.loses_disks || keeps_enough(membership) && keeps_enough(&cluster.committed)
     }
 
     /// Creates a new member, which starts soon, whether or not it has been added by then.
