@@ -186,11 +186,12 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         if cluster.doomed_groups.contains(&group) || cluster.phase >= Phase::IdleGroups {
             self.unsubscribe(cluster, streams, index);
         }
-        // If the last change has replaced the only data member, no member is left that could name the new addresses.
+        // If a change has replaced all data members, no member is left that could name the new addresses.
         let has_data =
             |id: &NodeId| cluster.committed.contains(*id) && !cluster.witnesses.contains(id);
-        if self.clients[index].is_done() && !self.clients[index].given.iter().any(has_data) {
-            self.restart(cluster, streams, index);
+        let client = &self.clients[index];
+        if client.last_call.is_some() && !client.given.iter().any(has_data) {
+            self.give_new_addresses(cluster, streams, index)?;
         }
         for done in self.clients[index].caller.advance(now) {
             cluster.log(|| format!("remote client {index} of group {}: {done:?}", group.0));
@@ -208,6 +209,27 @@ impl<M: StateMachine> RemoteClients<'_, M> {
                 SimEvent::remote(self.ports.group, RemoteEvent::Wake(index)),
             );
         }
+        Ok(())
+    }
+
+    /// Restarts a client after the faults. If its last calls are open, they time out, and the new client repeats them.
+    fn give_new_addresses(
+        &mut self,
+        cluster: &mut Cluster<'_, M>,
+        streams: &mut Streams,
+        index: usize,
+    ) -> Result<(), Breach> {
+        let (now, client) = (Time(cluster.now), &mut self.clients[index]);
+        if client.is_done() {
+            self.restart(cluster, streams, index);
+            return Ok(());
+        }
+        client.last_call = None;
+        for done in client.caller.advance(now.after(cluster.plan.settle_us)) {
+            self.check(now, index, &done)?;
+        }
+        assert!(self.clients[index].calls.is_empty(), "a call has outlasted its deadline");
+        self.begin_calls(cluster, streams, index);
         Ok(())
     }
 
