@@ -299,6 +299,9 @@ impl Link {
             result => {
                 self.wait_us = WAIT_US;
                 it.expires_at = it.expires_at.max(now.after(WAIT_US + GRACE_US));
+                if attempt.call == PROBE {
+                    it.probe_at = now.after(PROBE_US);
+                }
                 outcomes.push(Outcome::Attempt(attempt.call, result));
                 Ok(())
             }
@@ -317,6 +320,36 @@ impl Link {
                 Some(refusal) => outcomes.push(Outcome::Refused(refusal)),
                 None => self.paused_until = now.after(PAUSE_MAX_US),
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entry::succeeded;
+
+    /// Otherwise slow probes would occupy a member's places for requests all the time.
+    #[test]
+    fn a_pause_follows_each_probe_however_long_it_took() {
+        let (mut link, mut outcomes) = (Link::new(1, vec!["member".into()]), Vec::new());
+        let mut now = Time(0);
+        link.advance(now, true, &mut outcomes);
+        link.received(now, &wire::welcome_frame(&Welcome::default()), &mut outcomes);
+        link.send(now, 0, Request::Wait(0, 0, b"topic"), Time(u64::MAX));
+        link.take_output();
+        for answer_us in [0, PROBE_US / 2, PROBE_US, WAIT_US, 0] {
+            now = now.after(PROBE_US);
+            assert_eq!(link.deadline(false), Some(now));
+            link.advance(now, false, &mut outcomes);
+            let mut sent = BytesMut::from(&link.take_output()[..]);
+            let Some(Frame::Whole(number, _)) = Frame::take(&mut sent, 1 << 10) else {
+                panic!("no probe was sent");
+            };
+            let (mut answer, result) = (Vec::new(), succeeded(&()).expect("it is empty"));
+            Frame::put(&mut answer, number, |out| out.put_slice(&result));
+            now = now.after(answer_us);
+            link.received(now, &answer, &mut outcomes);
         }
     }
 }
