@@ -34,7 +34,7 @@ pub(crate) const RULES: &[Rule] = &[
     Rule { id: "IS.1", part: "InstallSnapshot RPC", text: "Refuse at once if the sender's term is older.", file: "crates/raft/src/rpc/install_snapshot.rs", line: 43, code: "if term < server.hard_state.current_term {" },
     Rule { id: "IS.2", part: "InstallSnapshot RPC", text: "Create a new snapshot file for the first chunk.", file: "crates/node/src/snapshots/snapshot_port.rs", line: 189, code: "if !same {" },
     Rule { id: "IS.3", part: "InstallSnapshot RPC", text: "Write each chunk at its offset.", file: "crates/node/src/snapshots/snapshot_port.rs", line: 200, code: "if writer.received() != offset {" },
-    Rule { id: "IS.4", part: "InstallSnapshot RPC", text: "Answer and wait for more chunks until the last one.", file: "crates/node/src/node/snapshots.rs", line: 225, code: "if done {" },
+    Rule { id: "IS.4", part: "InstallSnapshot RPC", text: "Answer and wait for more chunks until the last one.", file: "crates/node/src/node/snapshots.rs", line: 227, code: "if done {" },
     Rule { id: "IS.5", part: "InstallSnapshot RPC", text: "Save the snapshot, and discard older or partial ones.", file: "crates/node/src/snapshots/snapshot_port.rs", line: 207, code: "if done && let Some((_, writer)) = self.writing.take() {" },
     Rule { id: "IS.6", part: "InstallSnapshot RPC", text: "If the log contains the snapshot's last entry, retain the entries after it.", file: "crates/raft/src/rpc/install_snapshot.rs", line: 69, code: "server.log_terms.compact(last);" },
     Rule { id: "IS.7", part: "InstallSnapshot RPC", text: "Otherwise discard the entire log and use the membership in the snapshot.", file: "crates/raft/src/rpc/install_snapshot.rs", line: 73, code: "let first = server.log_terms.first_index();" },
