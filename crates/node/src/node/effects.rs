@@ -118,7 +118,7 @@ impl Node {
                 if self.is_witness() {
                     self.witness_restored(meta, actions);
                 } else {
-                    self.snapshots.request_load(meta);
+                    self.snapshots.restore(meta);
                     self.advance_state_machine(actions);
                 }
             }

@@ -427,8 +427,8 @@ impl Node {
             self.snapshots.set_newest(meta);
         }
         actions.push(Action::Report(Report::SnapshotInstalled { last }));
-        // The log may not refer to a requested snapshot yet. Older ones are removed when it does.
-        if !self.storage.repair.lacks_snapshot() {
+        // The log may not refer to an adopted snapshot yet. Its compaction removes the older ones.
+        if self.snapshots.is_restored(last) {
             remove_older_snapshots(last, actions);
         }
         self.on_snapshot_replaced(moment, actions);

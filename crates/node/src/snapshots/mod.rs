@@ -90,6 +90,8 @@ pub(crate) struct ChunkSender {
 pub(crate) struct Snapshots {
     /// The newest durable snapshot.
     newest: Option<SnapshotMeta>,
+    /// The last entry of the snapshot that the log was opened with, or durably replaced by.
+    restored: Option<Position>,
     /// Whether a snapshot is being saved.
     saving: bool,
     /// The snapshot that must be loaded before the state machine does anything else.
@@ -123,6 +125,7 @@ pub(crate) struct Snapshots {
 impl Snapshots {
     pub(crate) fn new(newest: Option<SnapshotMeta>) -> Self {
         Self {
+            restored: newest.as_ref().map(|meta| meta.last),
             newest,
             saving: false,
             to_load: None,
@@ -169,6 +172,17 @@ impl Snapshots {
     /// The state machine must load this snapshot before it does anything else.
     pub(crate) fn request_load(&mut self, meta: SnapshotMeta) {
         self.to_load = Some(meta);
+    }
+
+    /// This snapshot has durably replaced the log, and must be loaded.
+    pub(crate) fn restore(&mut self, meta: SnapshotMeta) {
+        self.restored = Some(meta.last);
+        self.request_load(meta);
+    }
+
+    /// Whether a restart is known to need no snapshot before the one at `last`.
+    pub(crate) fn is_restored(&self, last: Position) -> bool {
+        Some(last) <= self.restored
     }
 
     pub(crate) fn take_due_load(&mut self) -> Option<SnapshotMeta> {

@@ -3,7 +3,7 @@
 use super::cluster::{Cluster, elected, options};
 use super::disk::retains_nine_entries;
 use crate::port::{NodeOptions, Report};
-use driftless_raft::Role;
+use driftless_raft::{Position, Role};
 
 /// Three stopped members with thirty commands each.
 fn all_stopped() -> Cluster {
@@ -235,6 +235,38 @@ fn a_lost_snapshot_is_replaced_from_other_members() {
     cluster.propose(new, 100, "more");
     cluster.advance(1_000_000);
     cluster.assert_same_state();
+}
+
+/// The new snapshot covers only entries that the member has, or replaces its log.
+#[test]
+fn a_lost_snapshot_is_removed_after_its_replacement() {
+    for commands in [0, 5, 40] {
+        let (mut cluster, leader, followers) = mostly_compacted();
+        cluster.kill(followers[0]);
+        cluster.advance(5_000_000);
+        for token in 40..40 + commands {
+            cluster.propose(leader, token, "command");
+        }
+        let member = cluster.members.get_mut(&followers[0]).expect("a follower");
+        (member.snapshot_damaged, member.saves_wait) = (true, true);
+        cluster.start(followers[0]);
+        cluster.advance(5_000_000);
+        let disk = &cluster.members[&followers[0]].disk;
+        assert_eq!(disk.oldest_kept, disk.base.as_ref().expect("a snapshot").last, "{commands}");
+        assert_repaired(&mut cluster, followers[0]);
+    }
+}
+
+/// After a crash, the member would need the snapshot that its log still refers to.
+#[test]
+fn a_repair_removes_no_snapshot_before_the_log_refers_to_the_new_one() {
+    let (mut cluster, follower, _) = damaged_follower(0);
+    cluster.members.get_mut(&follower).expect("a follower").compactions_hang = true;
+    cluster.start(follower);
+    cluster.advance(5_000_000);
+    let member = &cluster.members[&follower];
+    assert_eq!((member.loads, &member.disk.base), (1, &None));
+    assert_eq!(member.disk.oldest_kept, Position::ZERO);
 }
 
 /// The member that lost its snapshot has the longest log, so no other member can lead.

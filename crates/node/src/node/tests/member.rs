@@ -32,6 +32,8 @@ pub(super) struct Disk {
     maker: u64,
     /// The snapshot that the log refers to. A witness has no file of it.
     pub(super) base: Option<SnapshotMeta>,
+    /// The files of older snapshots than this one are removed.
+    pub(super) oldest_kept: Position,
     /// The members' addresses and the bootstrap, as the data directory stores them.
     pub(super) cluster: KnownCluster,
     /// How often it was opened.
@@ -65,6 +67,8 @@ pub(super) struct TestMember {
     pub(super) stalled: Option<Vec<LogDone>>,
     /// Whether its state machine never finishes loading a snapshot.
     pub(super) loads_hang: bool,
+    /// Whether its log never finishes a compaction.
+    pub(super) compactions_hang: bool,
     /// Whether its snapshot is damaged.
     pub(super) snapshot_damaged: bool,
     pub(super) answers: BTreeMap<u64, Answer>,
@@ -100,6 +104,7 @@ impl TestMember {
             batch: None,
             stalled: None,
             loads_hang: false,
+            compactions_hang: false,
             snapshot_damaged: false,
             answers: BTreeMap::new(),
             stopped: None,
@@ -148,6 +153,7 @@ pub(super) fn log_job(member: &mut TestMember, job: LogJob) -> LogDone {
             };
             LogDone::Read { id, entries }
         }
+        LogJob::Compact { .. } if member.compactions_hang => LogDone::Room(member.room),
         LogJob::Compact { snapshot, through } => {
             disk.entries.retain(|entry| entry.position.index > through.index);
             disk.base = Some(snapshot.clone());
@@ -175,7 +181,10 @@ pub(super) fn log_job(member: &mut TestMember, job: LogJob) -> LogDone {
 pub(super) fn snapshot_job(member: &mut TestMember, job: SnapshotJob) -> Option<SnapshotDone> {
     let disk = &mut member.disk;
     Some(match job {
-        SnapshotJob::RemoveOlder { .. } => return None,
+        SnapshotJob::RemoveOlder { keep } => {
+            disk.oldest_kept = keep;
+            return None;
+        }
         SnapshotJob::Save { meta, sidecar, maker } => {
             disk.maker = maker;
             disk.snapshot = Some((meta.clone(), sidecar, member.machine.clone()));
