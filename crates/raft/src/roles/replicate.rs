@@ -34,6 +34,11 @@ impl Leader {
         for (to, progress) in self.followers.iter_mut() {
             let witness = log_terms.membership().is_witness(to);
             let last = if witness { for_witnesses.min(last) } else { last };
+            // Rule MC.9: a learner is sent only committed entries until an entry of this term is
+            // committed. Otherwise it could be the only survivor with this term. It cannot lead, and
+            // would refuse its vote to a candidate that has its promotion from an earlier term.
+            let waits = leader_commit < self.term_start && !log_terms.membership().is_voter(to);
+            let last = if waits { leader_commit.min(last) } else { last };
             // Rule SL.4: if the last log index is at least next_index, send the entries from
             // next_index on.
             let free = if last >= progress.next_index {

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod cluster;
+mod interrupted_changes;
 mod lasting_faults;
 mod limits;
 mod one_member;

@@ -5,8 +5,8 @@
 //! Each test passes inputs to a single member and checks its effects (`one_member`).
 
 use crate::one_member::{
-    BOB, CAROL, ME, Member, TIMEOUT, append, at, follower, granted, leader, permitted, record,
-    request, sent, snapshot, started, stored,
+    BOB, CAROL, ME, Member, TIMEOUT, append, at, follower, granted, leader, permitted, plain,
+    record, request, sent, snapshot, started, stored,
 };
 use driftless_raft::{
     Change, ChangeRefusal, Config, Effect, Index, Input, Membership, Message, NodeId, ReadId,
@@ -202,6 +202,20 @@ fn mc_8_a_membership_is_reverted_with_its_entry() {
     me.sync();
     me.hear(BOB, append(2, at(1, 1), &[TermRange::new(2, 2, 2)], 1));
     assert_eq!(*me.raft.membership(), Membership::of([ME, BOB, CAROL]));
+}
+
+#[test]
+fn mc_9_a_learner_gets_no_entry_of_a_term_before_one_is_committed() {
+    let membership = Membership::of([ME, BOB, CAROL]).changed(&[Change::AddLearner(DAVE)]).unwrap();
+    let mut me = started(plain(), Restored::of(membership));
+    me.step(Input::Campaign);
+    me.sync();
+    let to_voters = [BOB, CAROL].map(|to| (to, at(0, 0), Index(1)));
+    assert_eq!(permitted(&me.hear(BOB, granted(1))), to_voters);
+    me.step(Input::Propose { count: 1 });
+    me.sync();
+    let permitted = permitted(&me.hear(BOB, stored(1, 1)));
+    assert!(permitted.contains(&(DAVE, at(0, 0), Index(2))), "entry 2 need not be committed");
 }
 
 // Snapshots

@@ -224,10 +224,7 @@ fn large_replies_change_neither_the_commands_that_are_applied_nor_their_replies(
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn clients_get_the_truth_about_each_call_in_many_runs() {
-    // Seed 209 has the open failure of an interrupted promotion (docs/contributors/simulation.md).
-    for seeds in [100..209, 210..500] {
-        simulate(seeds, old_or_new, |_: &Queue| true).unwrap();
-    }
+    simulate(100..500, old_or_new, |_: &Queue| true).unwrap();
 }
 
 #[test]

@@ -21,8 +21,8 @@ fn elected_leader() -> Member {
 
 fn elected_leader_of(membership: Membership) -> Member {
     let mut me = elected(config(), membership);
-    me.use_permissions();
     for follower in [BOB, CAROL] {
+        me.use_permissions();
         me.hear(follower, stored(1, 1));
     }
     me
