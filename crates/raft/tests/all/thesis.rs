@@ -218,6 +218,19 @@ fn mc_9_a_learner_gets_no_entry_of_a_term_before_one_is_committed() {
     assert!(permitted.contains(&(DAVE, at(0, 0), Index(2))), "entry 2 need not be committed");
 }
 
+#[test]
+fn a_learner_gets_committed_entries_from_a_leader_that_has_committed_none() {
+    let membership = Membership::of([ME, BOB, CAROL]).changed(&[Change::AddLearner(DAVE)]).unwrap();
+    let mut me = started(plain(), Restored::of(membership));
+    me.hear(BOB, append(1, at(0, 0), &[TermRange::new(1, 1, 3)], 2));
+    me.step(Input::Campaign);
+    me.sync();
+    me.hear(BOB, granted(2));
+    let (term, round, prev_log, hint) = (Term(2), Round(1), at(1, 3), at(0, 0));
+    let effects = me.hear(DAVE, Message::AppendRejected { term, round, prev_log, hint });
+    assert_eq!(permitted(&effects), [(DAVE, at(0, 0), Index(2))]);
+}
+
 // Snapshots
 
 #[test]
