@@ -250,6 +250,11 @@ impl HostCore {
         self.shared.memory.used()
     }
 
+    /// Whether the disk is nearly full. An idle member learns of a change only in its next turn.
+    pub fn is_low_on_space(&self) -> bool {
+        self.shared.space.free().low_space
+    }
+
     fn directory_node(&self) -> &Node {
         self.node(DIRECTORY).expect("the directory's member is never erased")
     }

@@ -1,6 +1,7 @@
 //! The faults of an outage that are in effect. None of them ends before the outage does.
 
 use crate::cluster::Cluster;
+use crate::cluster::running::Running;
 use crate::engine::clock::WorldTime;
 use crate::engine::network::Replica;
 use crate::plan::outage::MemberFault;
@@ -85,8 +86,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// Whether `id` is dead, or knows that its disk is full. A compaction can end the latter at any time.
     pub(crate) fn cannot_lead(&self, id: NodeId) -> bool {
         let member = &self.members[&id];
-        let knows_full_disk =
-            member.running.as_ref().is_some_and(|running| running.node().status().low_space);
+        let knows_full_disk = member.running.as_ref().is_some_and(Running::is_low_on_space);
         self.lasting.is_dead(id) || member.disk_is_full && knows_full_disk
     }
 

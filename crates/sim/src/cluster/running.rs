@@ -79,6 +79,13 @@ impl<M: StateMachine> Running<M> {
         }
     }
 
+    pub(super) fn is_low_on_space(&self) -> bool {
+        match &self.program {
+            Program::Single(single) => single.node.status().low_space,
+            Program::Host(host) => host.core.is_low_on_space(),
+        }
+    }
+
     pub(super) fn deadline(&self) -> Option<Time> {
         match &self.program {
             Program::Single(single) => single.node.deadline(),

@@ -201,6 +201,11 @@ impl<M: StateMachine> Cluster<'_, M> {
                 self.count(Situation::HandedOverFullDisk);
                 self.log_about(replica, |name| format!("{name} reports: {report}"));
             }
+            Report::DiskSpace { is_low: false } => {
+                // The disk may be full again at the next sample, but the leaders hear that it has space.
+                self.lasting.cannot_lead_since.remove(&id);
+                self.log_about(replica, |name| format!("{name} reports: {report}"));
+            }
             Report::Mended => {
                 // All other entries were verified when the member started. But the log of a host may
                 // still have damaged entries of other groups.
