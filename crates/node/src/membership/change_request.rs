@@ -156,8 +156,7 @@ impl ChangeRequest {
         if is_blocked && !is_done && !was_sent {
             return None;
         }
-        let before = (!is_done).then_some(&changes[..]);
-        let lacking = lacking_addresses(applier.members(), &self.change.contacts, before);
+        let lacking = lacking_addresses(applier.members(), &self.change.contacts, changes, is_done);
         if !lacking.is_empty() {
             let entries =
                 propose_addresses(&mut self.addresses, context, &self.change.contacts, lacking);

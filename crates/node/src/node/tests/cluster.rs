@@ -329,7 +329,12 @@ impl Cluster {
                     None
                 }
                 Action::Dial { peer, address } => {
-                    assert_eq!(address, peer.0.to_string(), "the address is the member ID");
+                    let id_part = address.split('/').next().unwrap_or_default();
+                    assert_eq!(
+                        id_part,
+                        peer.0.to_string(),
+                        "the address begins with the member ID"
+                    );
                     member.dials.insert(peer.0);
                     let runs = self.members.get(&peer.0).is_some_and(|peer| peer.node.is_some());
                     if runs && !self.links.values().any(|ends| *ends == (id, peer.0)) {

@@ -241,7 +241,7 @@ fn a_joint_membership_is_completed_after_a_restart() {
     cluster.assert_applied(5, 1, "1");
 }
 
-fn frequent_snapshots(id: NodeId) -> NodeOptions {
+pub(super) fn frequent_snapshots(id: NodeId) -> NodeOptions {
     NodeOptions { snapshot_every_entries: 10, retained_entries: 2, ..named(id) }
 }
 

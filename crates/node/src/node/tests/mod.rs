@@ -1,6 +1,7 @@
 //! Tests of a few nodes, whose links and disks execute every job immediately. The simulator tests
 //! them with delays and faults.
 
+mod addresses;
 mod bootstrap;
 mod cluster;
 mod commands;
