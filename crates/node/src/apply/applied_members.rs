@@ -78,6 +78,11 @@ impl AppliedMembers {
         self.addresses.get(&id).map(|address| address.text.as_str())
     }
 
+    /// Whether an entry after `index` has set the address of `id`.
+    pub(crate) fn has_address_after(&self, id: NodeId, index: Index) -> bool {
+        self.addresses.get(&id).is_some_and(|address| address.set_at > index)
+    }
+
     /// The bootstrap ID, or [`BootstrapId::UNKNOWN`] if the log does not contain it.
     pub(crate) fn founding(&self) -> BootstrapId {
         let id = BootstrapId::id();

@@ -3,12 +3,11 @@
 
 use crate::apply::applied_members::AppliedMembers;
 use crate::membership::ChangeContext;
-use crate::membership::change_request::added;
 use crate::retry::{HOUSEKEEPING_US, RETRY_AFTER_US};
 use bytes::Bytes;
 use driftless_codec::PeerAddress;
 use driftless_raft::{Change, NodeId, Term, Time};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The maximum number of addresses of new members that are written before the change that adds
 /// them. The replicated state keeps 64 addresses of non-members, for the pending changes of all
@@ -31,33 +30,36 @@ pub(super) struct AddressWrite {
 
 /// The members whose `addresses` must still be applied, in order.
 ///
-/// Until the `changes` are applied, only the addresses of members and of the first [`AHEAD_MAX`] new
-/// members are required. New voters come before new learners, because the change may not commit
-/// without them.
+/// `before` is the membership change, unless it is applied. Until then, only the addresses of members
+/// and of the first [`AHEAD_MAX`] new members are required. New voters come before new learners,
+/// because the change may not commit without them.
 pub(super) fn lacking_addresses(
     members: &AppliedMembers,
     addresses: &BTreeMap<NodeId, String>,
-    changes: &[Change],
-    are_applied: bool,
+    before: Option<&[Change]>,
 ) -> Vec<NodeId> {
-    let ranked = |change| Some((matches!(change, &Change::AddLearner(_)), added(change)?));
-    let ranked: BTreeSet<(bool, NodeId)> = changes.iter().filter_map(ranked).collect();
-    let new = ranked.iter().map(|(_, id)| *id).filter(|id| addresses.contains_key(id));
-    let ahead: BTreeSet<NodeId> = new.clone().take(AHEAD_MAX).collect();
-    let new: BTreeSet<NodeId> = new.collect();
-    let is_due = |id: &NodeId| {
-        if are_applied {
-            // If an address that was written ahead differs now, a later request has set it.
-            !ahead.contains(id) || members.address(*id).is_none()
-        } else if members.membership().contains(*id) {
-            // The addition of an ID that is in use is refused, and must change nothing.
-            !new.contains(id)
-        } else {
-            ahead.contains(id)
+    let lacks = |(id, address): &(&NodeId, &String)| members.address(**id) != Some(*address);
+    let mut lacking: Vec<NodeId> = addresses.iter().filter(lacks).map(|(id, _)| *id).collect();
+    let Some(changes) = before else { return lacking };
+    let is_member = |id: &NodeId| members.membership().contains(*id);
+    let mut to_come: Vec<(bool, NodeId)> = Vec::new();
+    for change in changes {
+        match *change {
+            Change::AddVoter(id) | Change::AddWitness(id) => to_come.push((false, id)),
+            Change::AddLearner(id) => to_come.push((true, id)),
+            _ => {}
         }
-    };
-    let differs = |(id, address): &(&NodeId, &String)| members.address(**id) != Some(*address);
-    addresses.iter().filter(differs).map(|(id, _)| *id).filter(is_due).collect()
+    }
+    if to_come.iter().any(|(_, id)| is_member(id)) {
+        // The change is already under way, or the leader will refuse it.
+        return Vec::new();
+    }
+    to_come.retain(|(_, id)| addresses.contains_key(id));
+    to_come.sort_unstable();
+    let mut ahead: Vec<NodeId> = to_come.into_iter().take(AHEAD_MAX).map(|(_, id)| id).collect();
+    ahead.sort_unstable();
+    lacking.retain(|id| is_member(id) || ahead.binary_search(id).is_ok());
+    lacking
 }
 
 /// The entries for the `lacking` addresses, unless the last `write` may still be on its way.

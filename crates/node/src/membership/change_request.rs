@@ -47,6 +47,8 @@ pub(crate) struct ChangeRequest {
     /// Whether the leader may have accepted an earlier request without this member's knowledge. If
     /// so, the refusal of a later request does not mean that nothing was changed.
     may_be_accepted: bool,
+    /// The last applied entry at the time of the first request to the leader.
+    asked_at: Option<Index>,
     /// The index of the change in the log, if the leader has reported it.
     accepted_at: Option<Index>,
 }
@@ -87,6 +89,7 @@ impl ChangeRequest {
             retry_after: None,
             addresses: None,
             may_be_accepted: false,
+            asked_at: None,
             accepted_at: None,
         })
     }
@@ -156,7 +159,12 @@ impl ChangeRequest {
         if is_blocked && !is_done && !was_sent {
             return None;
         }
-        let lacking = lacking_addresses(applier.members(), &self.change.contacts, changes, is_done);
+        let before = (!is_done).then_some(&changes[..]);
+        let mut lacking = lacking_addresses(applier.members(), &self.change.contacts, before);
+        if is_done && let Some(at) = self.accepted_at.or(self.asked_at) {
+            // This member may learn of the change late, when another request has set a newer address.
+            lacking.retain(|id| !applier.members().has_address_after(*id, at));
+        }
         if !lacking.is_empty() {
             let entries =
                 propose_addresses(&mut self.addresses, context, &self.change.contacts, lacking);
@@ -193,6 +201,7 @@ impl ChangeRequest {
         }
         *last_request = last_request.wrapping_add(1);
         let request = *last_request;
+        self.asked_at.get_or_insert(applier.applied().index);
         self.sent = Some(SentRequest { leader, term, request, at: now, answered: false });
         let MemberChange { changes, forced, .. } = &self.change;
         Some(ChangeStep::Ask { leader, request, changes: changes.clone(), forced: *forced })

@@ -1,4 +1,4 @@
-//! The addition of a member sets its first address, and overwrites no later one.
+//! Which addresses the addition of a member overwrites.
 
 use super::cluster::{Cluster, elected};
 use super::members::{frequent_snapshots, named};
@@ -24,11 +24,15 @@ fn address(cluster: &Cluster, id: u64) -> Option<&str> {
 
 #[test]
 fn an_addition_that_is_answered_late_keeps_a_newer_address() {
-    for addition in [Change::AddVoter, Change::AddLearner, Change::AddWitness] {
+    let additions = [Change::AddVoter, Change::AddLearner, Change::AddWitness];
+    for (addition, gets_reply) in additions.into_iter().flat_map(|it| [(it, true), (it, false)]) {
         let mut cluster = elected(5, frequent_snapshots);
         let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
         request(&mut cluster, follower, 1, with_address(&[addition(NodeId(6))], 6, "old"));
-        cluster.run_until(|cluster| address(cluster, 6) == Some("6/old"));
+        cluster.run_until(|cluster| {
+            let raft = cluster.members[&leader].node.as_ref().expect("it runs").raft();
+            raft.membership().contains(NodeId(6)) && (!gets_reply || address(cluster, 6).is_some())
+        });
         cluster.isolated.push(follower);
         cluster.queue.retain(|(to, _)| *to != follower);
         cluster.unlink(follower);
@@ -56,6 +60,21 @@ fn an_addition_with_the_id_of_a_member_keeps_its_address() {
         assert_eq!(cluster.answer(at, 1), Some(&Answer::Refused(error)));
         assert_eq!(address(&cluster, 2), Some("2"));
     }
+}
+
+/// The request cannot know whether it has added the member itself, so it succeeds.
+#[test]
+fn a_repeated_addition_that_succeeds_has_set_its_address() {
+    let mut cluster = elected(3, named);
+    let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
+    let addition = [Change::AddLearner(NodeId(4))];
+    request(&mut cluster, leader, 1, with_address(&addition, 4, "old"));
+    cluster.assert_changed(leader, 1);
+    request(&mut cluster, follower, 2, with_address(&addition, 4, "new"));
+    cluster.deliver_one();
+    cluster.crash(leader);
+    cluster.assert_changed(follower, 2);
+    assert_eq!(address(&cluster, 4), Some("4/new"));
 }
 
 #[test]
