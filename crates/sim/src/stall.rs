@@ -30,6 +30,7 @@ stalls! {
     Service: "A group does not serve under lasting faults",
     DistantWinner: "A member behind slow links wins each election against slow disks",
     TinyWindow: "A host with a tiny window does not catch up under packet loss",
+    ShortTerms: "Two hosts with slow disks keep no leader under packet loss",
     Leaders: "The leader changes again and again",
     HandOver: "A leader hands over to a member that cannot lead",
     DeadQuorum: "A change has made a group depend on a dead member",

@@ -7,6 +7,9 @@ use crate::stall::Stall;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Position};
 
+/// This many terms without a commit show that the members elect leaders, but lose them again.
+const SHORT_TERMS_MIN: u64 = 5;
+
 /// The kind of the failure if `group` does not serve.
 pub(crate) fn service_stall(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> Stall {
     let Cluster { plan, lasting, .. } = cluster;
@@ -18,14 +21,22 @@ pub(crate) fn service_stall(cluster: &Cluster<'_, impl StateMachine>, group: Gro
         2 * lasting.link_us(id) > plan.election_timeout_us
             && working().all(|(id, it)| it.term < last.term && has_slow_disk(id))
     };
-    let has_tiny_window = plan.inflight_messages_max == 1
-        && plan.message_bytes_max <= 100
+    let has_tiny_window = plan.inflight_messages_max == 1 && plan.message_bytes_max <= 100;
+    let has_loss_with_many_groups = lasting.loss_percent.is_some()
         && cluster.host_settings.is_some_and(|hosts| hosts.groups >= 100);
+    let is_slow_pair = working().count() == 2 && working().all(|(id, _)| has_slow_disk(id));
+    let has_short_terms = cluster.replicas(group).all(|(_, node)| {
+        let raft = node.raft();
+        let committed = raft.log_terms().term_at(raft.commit_index());
+        committed.is_some_and(|term| raft.term().0 >= term.0 + SHORT_TERMS_MIN)
+    });
     let is_behind = |(_, last): (NodeId, Position)| working().any(|(_, other)| other > last);
     if logs().any(is_distant_winner) {
         Stall::DistantWinner
-    } else if has_tiny_window && lasting.loss_percent.is_some() && working().any(is_behind) {
+    } else if has_loss_with_many_groups && has_tiny_window && working().any(is_behind) {
         Stall::TinyWindow
+    } else if has_loss_with_many_groups && is_slow_pair && has_short_terms {
+        Stall::ShortTerms
     } else {
         Stall::Service
     }
