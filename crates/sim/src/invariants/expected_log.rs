@@ -15,6 +15,8 @@ pub(crate) struct ExpectedLog {
     acknowledged: LogContent,
     /// The content without the last write: the expected content if the disk lost that write.
     without_last_write: LogContent,
+    /// The records of the last write.
+    last_write: Vec<RecordEffect>,
     /// Requested and not acknowledged yet: a prefix of these may survive.
     pending: VecDeque<(Ticket, RecordEffect)>,
     /// The content after all pending records.
@@ -140,9 +142,11 @@ impl ExpectedLog {
     /// The log acknowledges `ticket` and all earlier tickets.
     pub(crate) fn acknowledge(&mut self, ticket: Ticket) {
         self.without_last_write = self.acknowledged.clone();
+        self.last_write.clear();
         while self.pending.front().is_some_and(|(first, _)| *first <= ticket) {
             let (_, change) = self.pending.pop_front().expect("the queue is not empty");
             self.acknowledged.apply(&change);
+            self.last_write.push(change);
         }
     }
 
@@ -158,10 +162,15 @@ impl ExpectedLog {
         self.requested.compact(through);
     }
 
-    /// Whether at most the last write is missing. The member cannot detect the loss of its last
-    /// write.
+    /// Whether only the last write is missing, or its later records. The member cannot tell that from
+    /// an incomplete write.
     pub(crate) fn lacks_only_last_write(&self, recovered: &Recovered) -> bool {
-        self.without_last_write.agrees(recovered)
+        let mut held = self.without_last_write.clone();
+        held.agrees(recovered)
+            || self.last_write.iter().any(|change| {
+                held.apply(change);
+                held.agrees(recovered)
+            })
     }
 
     /// Checks the log that a new process recovered: the acknowledged content, followed by a prefix
@@ -205,6 +214,33 @@ impl ExpectedLog {
                     pending.len()
                 ),
             )),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use driftless_node::raft::GroupId;
+
+    #[test]
+    fn only_records_of_the_last_write_may_be_missing() {
+        let hard_state = HardState::default();
+        let mut expected = ExpectedLog::default();
+        for index in 1..=6 {
+            let runs = vec![TermRange::new(1, index, index)];
+            let record = RecordEffect { hard_state, truncate_from: None, snapshot: None, runs };
+            expected.pending.push_back((Ticket(index), record));
+        }
+        expected.acknowledge(Ticket(3));
+        expected.acknowledge(Ticket(6));
+        for last in 1..6 {
+            let mut trail = LogTerms::default();
+            trail.append(TermRange::new(1, 1, last));
+            let (snapshot, membership, damaged) = Default::default();
+            let recovered =
+                Recovered { group: GroupId(1), hard_state, trail, snapshot, membership, damaged };
+            assert_eq!(expected.lacks_only_last_write(&recovered), last >= 3, "{last}");
         }
     }
 }
