@@ -298,7 +298,8 @@ fn walks(profile: Profile, seeds: std::ops::Range<u64>, length: usize, situation
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn random_walks_of_five_members_in_ci() {
-    walks(Profile::Plain, 100..300, 1_500, SITUATIONS);
+    // Only about one walk in 200 completes a re-admission.
+    walks(Profile::Plain, 100..1_100, 1_500, SITUATIONS);
 }
 
 #[test]
