@@ -70,7 +70,7 @@ def print_failover(sizes: Sizes, repetitions: int) -> None:
 def print_rows(
     name: str, columns: dict[str, Column], measure: Callable[[Server, int], Run], sizes: Sizes, repetitions: int
 ) -> list[Row]:
-    """A server gets no larger size after a size with errors, and no further run after it has broken down."""
+    """A server gets no larger size after a size with errors."""
     print(f"\n{name}:\n\n{markdown.head(['nodes', 'server', 'runs', *columns])}", flush=True)
     rows: list[Row] = []
     for nodes, servers in sorted(sizes.items()):
@@ -78,7 +78,7 @@ def print_rows(
         runs: dict[str, list[Run]] = {server.name: [] for server in servers if server.name not in overloaded}
         for repetition in range(1, repetitions + 1):
             for server in servers:
-                if server.name in runs and not any(map(has_broken_down, runs[server.name])):
+                if server.name in runs:
                     runs[server.name].append(run := measure(server, nodes))
                     figures = json.dumps({key: round(value, 2) for key, value in run.items()}, ensure_ascii=False)
                     print(f"{name}, {nodes} nodes, run {repetition}: {server.name}: {figures}", file=sys.stderr)
@@ -89,11 +89,6 @@ def print_rows(
                 row[heading] = column(values) if values else ""
             print(markdown.row(row.values()), flush=True)
     return rows
-
-
-def has_broken_down(run: Run) -> bool:
-    """Over a tenth of the writes have failed, or there is no report."""
-    return run.get("failed share", 0) > 0.1 or list(run) == ["errors"]
 
 
 def is_served(row: Row) -> bool:
