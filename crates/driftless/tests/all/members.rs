@@ -354,6 +354,25 @@ async fn a_member_announces_its_new_address() {
     group.stop_all().await;
 }
 
+/// The new voter has the old address of the member, and the member's log does not name that voter.
+#[tokio::test]
+async fn a_moved_member_finds_a_voter_that_was_added_while_it_was_down() {
+    let mut group = Group::new(3);
+    group.write(3, "before").await;
+    group.stop(3).await;
+    group.join(4);
+    group.handle(2).add_learner(NodeId(4), &group.addresses[&4], soon()).await.unwrap();
+    group.promote(2, 4).await;
+    group.handle(4).remove(NodeId(1), soon()).await.unwrap();
+    group.stop(1).await;
+    group.stop(2).await;
+    group.assign_address(3);
+    group.run(3, group.builder(3, &group.addresses));
+    group.write(4, "after").await;
+    assert_eq!(contents(&group.handle(3)).await, ["before", "after"]);
+    group.stop_all().await;
+}
+
 #[tokio::test]
 async fn one_address_is_enough_to_join() {
     let mut group = Group::new(2);

@@ -66,6 +66,13 @@ impl<'a> MembershipView<'a> {
         self.address(self.me).or(known).unwrap_or_default().to_owned()
     }
 
+    /// Whether the options give this member an address that its data directory lacks. `None` if
+    /// either has no address of it.
+    fn has_moved(&self, known: &KnownCluster) -> Option<bool> {
+        let (now, before) = (self.named.get(&self.me)?, known.addresses.get(&self.me)?);
+        Some(joined([Some(before), Some(now)]) != joined([Some(before)]))
+    }
+
     /// Whether `id` is a member, or was one until an entry that may still be truncated.
     fn may_be_member(&self, id: NodeId) -> bool {
         self.in_force.contains(id) || self.applied_members.membership().contains(id)
@@ -135,6 +142,7 @@ impl Dialling {
         callers: &BTreeSet<NodeId>,
         actions: &mut Vec<Action>,
     ) -> Vec<NodeId> {
+        let has_moved = view.has_moved(known);
         let mut wanted: BTreeSet<NodeId> = view.in_force.iter().collect();
         wanted.extend(view.applied_members.membership().iter());
         if wanted.is_empty() {
@@ -146,19 +154,17 @@ impl Dialling {
             // A caller may lead a membership that this member does not know yet, and must receive
             // replies. A leader knows the members better than its callers.
             wanted.extend(callers);
+            if has_moved == Some(true) {
+                // Members of such a membership cannot call, because they have the old address.
+                wanted.extend(view.named.keys());
+            }
         }
         wanted.retain(|id| *id != view.me && !view.is_removed(*id));
         // Keep the addresses of callers that a leader does not connect to. This member may need
         // them when it no longer leads, and a caller reports its address only in its hello.
         self.reported.retain(|id, _| wanted.contains(id) || callers.contains(id));
         // A member that has kept its address is found by the peers that have moved.
-        let has_moved = match (view.named.get(&view.me), known.addresses.get(&view.me)) {
-            (Some(now), Some(before)) => {
-                joined([Some(before), Some(now)]) != joined([Some(before)])
-            }
-            _ => true,
-        };
-        let unassigned = has_moved.then_some(self.unassigned.as_str());
+        let unassigned = (has_moved != Some(false)).then_some(self.unassigned.as_str());
         for &peer in &wanted {
             let reported = self.reported.get(&peer).map(String::as_str);
             let named = view.named.get(&peer).map(String::as_str);

@@ -265,6 +265,22 @@ fn a_former_leader_connects_to_its_callers() {
     assert!(dials(&mut b, false));
 }
 
+/// Options may be outdated, so a peer that only they name is dialled only if it cannot call.
+#[test]
+fn only_a_moved_follower_connects_to_a_named_peer_outside_of_its_membership() {
+    let dials = |own_address: &str, leads| {
+        let (mut b, mut group) = (links(B, 22, &[]), Group::new());
+        b.cluster.known.addresses.insert(B, "b:1".into());
+        group.named = BTreeMap::from([(B, own_address.into()), (NodeId(3), "c:1".into())]);
+        let mut actions = Vec::new();
+        b.update(Time(0), 0, MembershipView { leads, ..group.view(B) }, &mut actions);
+        actions.iter().any(|it| matches!(it, Action::Dial { peer: NodeId(3), .. }))
+    };
+    assert!(dials("b:2", false));
+    assert!(!dials("b:1", false));
+    assert!(!dials("b:2", true));
+}
+
 #[test]
 fn a_removed_member_is_refused_and_stops() {
     let (mut a, mut b) = (links(A, 11, &[(B, 22)]), links(B, 22, &[(A, 11)]));
