@@ -18,7 +18,7 @@ use std::fmt::Write as _;
 const ATTEMPTS: usize = 3;
 /// The pause for a small store, and for each GB of the database (docs/benchmarks/results.md).
 const PAUSE_SECONDS: u64 = 1;
-const PAUSE_SECONDS_PER_GB: u64 = 14;
+const PAUSE_SECONDS_PER_GB: u64 = 17;
 
 /// The results of the checks.
 #[derive(Default)]
