@@ -265,7 +265,7 @@ fn a_former_leader_connects_to_its_callers() {
     assert!(dials(&mut b, false));
 }
 
-/// Options may be outdated, so a peer that only they name is dialled only if it cannot call.
+/// Options may be outdated, so a member that has kept its address waits for such a peer to call.
 #[test]
 fn only_a_moved_follower_connects_to_a_named_peer_outside_of_its_membership() {
     let dials = |own_address: &str, leads| {
