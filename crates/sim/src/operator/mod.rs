@@ -44,6 +44,8 @@ pub(crate) struct Operator {
     next_member: u64,
     /// Voters whose removal was requested with unknown outcome.
     possibly_removed: usize,
+    /// All witnesses whose addition was requested. Such a request may take effect after later ones.
+    requested_witnesses: Vec<NodeId>,
     /// Members whose new addresses are not committed yet, and how they move.
     address_changes: BTreeMap<NodeId, AddressChange>,
     /// When the last probe was sent that each member has served.
@@ -133,6 +135,7 @@ impl Operator {
             requests: BTreeMap::new(),
             next_member,
             possibly_removed: 0,
+            requested_witnesses: Vec::new(),
             address_changes: BTreeMap::new(),
             served_probes: BTreeMap::new(),
             quorum_loss: QuorumLoss::default(),

@@ -152,7 +152,11 @@ impl Operator {
         let keeps_enough = |before: &Membership| {
             let Ok(after) = before.changed(changes) else { return true };
             let witnesses = after.voters.intersection(&after.witnesses).count();
-            tolerates_loss(after.voters.len().saturating_sub(self.possibly_removed), witnesses)
+            let voters = after.voters.len().saturating_sub(self.possibly_removed);
+            let may_be_added =
+                |id: &&NodeId| !before.contains(**id) && !cluster.members[*id].is_removed;
+            let added = self.requested_witnesses.iter().filter(may_be_added).count();
+            tolerates_loss(voters + added, witnesses + added)
         };
         // Without a leader, `membership` may come from a member that is far behind.
         !cluster.plan.loses_disks || keeps_enough(membership) && keeps_enough(&cluster.committed)
@@ -202,6 +206,9 @@ impl Operator {
             .collect();
         let removes = |change: &&Change| matches!(change, Change::Remove(_) | Change::Demote(_));
         self.possibly_removed += changes.iter().filter(removes).count();
+        if let [Change::AddWitness(id)] = changes[..] {
+            self.requested_witnesses.push(id);
+        }
         let leader = cluster.leader();
         let removes_leader = changes
             .iter()

@@ -2,6 +2,7 @@
 //! have every acknowledged write.
 
 use crate::support::Clients;
+use driftless_sim::plan::{Fault, PlannedFault, RequestedChange, Target};
 use driftless_sim::{Plan, RunReport, Situation, World};
 
 /// Every sixteenth seed is such a simulation.
@@ -20,5 +21,23 @@ fn a_group_with_a_witness_tolerates_any_single_loss() {
     }
     for situation in [Situation::LostBesideWitness, Situation::SurvivedOneLoss] {
         assert!(report.of(situation) >= 140, "{}: {report}", situation.text());
+    }
+}
+
+/// Three data voters and a witness may not survive a lost disk. Two requests can lead there together, although
+/// neither does alone.
+#[test]
+fn the_operator_counts_a_requested_witness_before_it_demotes_a_voter() {
+    let requests = [RequestedChange::AddWitness, RequestedChange::Demote(Target::Member(2))];
+    for (members, demotions) in [(4, 0), (5, 1)] {
+        let faults = requests.map(|requested| PlannedFault {
+            at_us: 5_000_000,
+            fault: Fault::Change { requested, pick: 0, cut_us: 0 },
+        });
+        let plan = Plan { members, loses_disks: true, faults: faults.into(), ..Plan::draw(15) };
+        let outcome = World::new(plan, Clients::default()).run();
+        assert_eq!(outcome.failure, None);
+        assert_eq!(outcome.report.of(Situation::WitnessAdded), 1, "{members} members");
+        assert_eq!(outcome.report.of(Situation::Demoted), demotions, "{members} members");
     }
 }
