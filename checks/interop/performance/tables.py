@@ -22,6 +22,14 @@ from figures import Figure, Figures, print_figures
 from places import NARROW_BYTES_PER_SECOND, Network, machine, own_device
 
 
+def duration(default: int) -> float:
+    text = os.environ.get("DURATION", "").strip() or str(default)
+    number = text.removesuffix("s").rstrip()
+    if not number.replace(".", "", 1).isdecimal() or not float(number):
+        sys.exit(f"DURATION must be a number of seconds above 0, but is {text!r}")
+    return float(number)
+
+
 def positive(name: str, default: int) -> int:
     return parse_positive(name, os.environ.get(name, "").strip() or str(default))
 
@@ -49,7 +57,7 @@ ETCD = os.environ.get("ETCD") or "etcd"
 REPETITIONS = positive("REPETITIONS", 3)
 KEYS = positive("KEYS", 100_000)
 WINDOW = positive("WINDOW", 0) if os.environ.get("WINDOW", "").strip() else None
-RUN = [f"--keyspace={KEYS}", f"--seconds={os.environ.get('DURATION') or 2}", "--warmup=0.5"]
+RUN = [f"--keyspace={KEYS}", f"--seconds={duration(2)}", "--warmup=0.5"]
 # Reads come first, so that all servers have the same data for them.
 WORKS = os.environ.get("WORKS") or "get:1 get:64 get:256 get-serializable:256 mixed:256 put:1 put:64 put:256"
 WORKLOADS = {
@@ -299,7 +307,7 @@ NAMESPACES = "unshare --net ip tuntap add mode tun"
 TABLES = {
     "requests": Table(requests, "work | clients", ratio="ratio"),
     "etcd-benchmark": Table(
-        partial(etcd_benchmark.measure, float(os.environ.get("DURATION") or 3)),
+        partial(etcd_benchmark.measure, duration(3)),
         "work | clients",
         "go version",
         ratio="ratio",
