@@ -120,7 +120,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
         "etcd's database has {} MB, so writes pause for about {} s when a majority is migrated, \
          after the restart of the member that completes it",
         files.database_bytes().div_ceil(1_000_000),
-        PAUSE_SECONDS + state_bytes * PAUSE_SECONDS_PER_GB / 1_000_000_000
+        PAUSE_SECONDS + files.database_bytes() * PAUSE_SECONDS_PER_GB / 1_000_000_000
     ));
     findings
 }
