@@ -23,7 +23,8 @@ const CATCHING_UP: Status = Status::new(
 const NO_MAJORITY: Status = Status::new(
     Code::Unavailable,
     "driftless: this member reaches no majority, so it may lack acknowledged writes: start the \
-     other members. If a majority is lost for good, stop this one and run `driftless recover`",
+     other members, and check the peer URLs and the network. If a majority is lost for good, \
+     stop this one and run `driftless recover`",
 );
 
 /// Why calls are refused. Without a reason, the member serves.
