@@ -268,17 +268,18 @@ fn a_former_leader_connects_to_its_callers() {
 /// Options may be outdated, so a member that has kept its address waits for such a peer to call.
 #[test]
 fn only_a_moved_follower_connects_to_a_named_peer_outside_of_its_membership() {
-    let dials = |own_address: &str, leads| {
+    let dials = |stored: Option<&str>, own_address: &str, leads| {
         let (mut b, mut group) = (links(B, 22, &[]), Group::new());
-        b.cluster.known.addresses.insert(B, "b:1".into());
+        b.cluster.known.addresses.extend(stored.map(|it| (B, it.into())));
         group.named = BTreeMap::from([(B, own_address.into()), (NodeId(3), "c:1".into())]);
         let mut actions = Vec::new();
         b.update(Time(0), 0, MembershipView { leads, ..group.view(B) }, &mut actions);
         actions.iter().any(|it| matches!(it, Action::Dial { peer: NodeId(3), .. }))
     };
-    assert!(dials("b:2", false));
-    assert!(!dials("b:1", false));
-    assert!(!dials("b:2", true));
+    assert!(dials(Some("b:1"), "b:2", false));
+    assert!(!dials(Some("b:1"), "b:1", false));
+    assert!(!dials(None, "b:2", false));
+    assert!(!dials(Some("b:1"), "b:2", true));
 }
 
 #[test]
