@@ -30,7 +30,7 @@ pub(super) struct SingleLoss {
 /// The last entry that a follower has acknowledged to the leader.
 struct Acknowledgement {
     last: Index,
-    /// Since when the leader waits for the next one.
+    /// Since when the leader waits for the next acknowledgement, of an entry or of a heartbeat.
     next_due_since: WorldTime,
 }
 
@@ -142,7 +142,14 @@ impl SingleLoss {
                 }
                 Some(_) => {}
                 None => {
-                    self.acknowledgements.insert(id, Acknowledgement { last, next_due_since: now });
+                    let next_due_since = if last < raft.last().index {
+                        now
+                    } else {
+                        // The leader also counts the unanswered heartbeats from before its next entry.
+                        let heartbeat = progress.heard_at().after(config.heartbeat_interval_us);
+                        cluster.members[&raft.id()].clock.when(heartbeat).min(now)
+                    };
+                    self.acknowledgements.insert(id, Acknowledgement { last, next_due_since });
                 }
             }
         }

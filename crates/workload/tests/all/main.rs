@@ -4,3 +4,4 @@
 mod campaigns;
 mod recordings;
 mod store;
+mod witnesses;
