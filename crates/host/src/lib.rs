@@ -87,7 +87,7 @@ pub mod internal {
     pub use crate::log::{
         IdleRun, LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Stored, StoredMember,
     };
-    pub use crate::machine::{Machine, erased};
+    pub use crate::machine::{Machine, erased, erased_with};
     pub use crate::port::{Factory, HostAction, HostEvent, Import, MemberEvent, Settings};
     pub use crate::report::{HostReport, MachineRange};
     pub use crate::summary::{name_groups, name_hosts, summarise};

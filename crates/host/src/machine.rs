@@ -7,7 +7,8 @@ use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::{Durable, RestoreError, Snapshot, StateMachine};
 use driftless_node::raft::Moment;
 use driftless_node::{
-    Action, ApplyJob, ComparisonJob, Event, Node, SnapshotDone, SnapshotPort, apply_detached,
+    Action, ApplyJob, ComparisonJob, Event, FreesSpace, Node, SnapshotDone, SnapshotPort,
+    apply_detached,
 };
 use std::any::Any;
 use std::io::Read;
@@ -61,11 +62,17 @@ pub trait Machine: Send {
 
 /// Erases the type of `machine`.
 pub fn erased<M: StateMachine>(machine: M) -> Box<dyn Machine> {
-    Box::new(Erased { machine })
+    erased_with(machine, |command| catch_panic(|| M::frees_space(command)).unwrap_or(false))
+}
+
+/// Like [`erased`], for a machine whose type cannot implement [`StateMachine::frees_space`].
+pub fn erased_with(machine: impl StateMachine, frees_space: FreesSpace) -> Box<dyn Machine> {
+    Box::new(Erased { machine, frees_space })
 }
 
 struct Erased<M> {
     machine: M,
+    frees_space: FreesSpace,
 }
 
 impl<M: StateMachine> Machine for Erased<M> {
@@ -87,7 +94,7 @@ impl<M: StateMachine> Machine for Erased<M> {
 
     fn introduce(&mut self, node: &mut Node) -> Box<dyn Any + Send> {
         node.set_machine_version(self.machine.newest_version());
-        node.set_frees_space(|command| catch_panic(|| M::frees_space(command)).unwrap_or(false));
+        node.set_frees_space(self.frees_space);
         enable_comparisons(node, &mut self.machine);
         Box::new(self.machine.reader())
     }

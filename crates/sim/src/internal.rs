@@ -6,7 +6,6 @@ pub use crate::typed::typed_world;
 use crate::plan::scenario::Scenario;
 use crate::report::RunReport;
 use crate::workload::Workload;
-use crate::workloads::Workloads;
 use crate::world::World;
 use driftless_node::machine::StateMachine;
 
@@ -25,7 +24,7 @@ pub fn world_of_groups<'a, M: StateMachine, W: Workload<M>>(
     scenario: Scenario,
     workload: impl FnMut() -> W + 'a,
 ) -> World<'a, M, W> {
-    World::with_workloads(scenario, Workloads::for_any_group(workload))
+    World::of_groups(scenario, workload)
 }
 
 /// The number of faults that [`Scenario::with_faults`] chooses from.

@@ -6,9 +6,9 @@
 //! come from the members' own processes, and from clients through their ports.
 
 use crate::campaign::Campaign;
-use crate::clients::emitted::EventLog;
-use crate::clients::remote_app::RemoteApp;
 use crate::describe::describe_call;
+use crate::emitted::EventLog;
+use crate::erased::{AnyReader, RemoteApp};
 use crate::linearizable::Model;
 use crate::plan::Fault;
 
@@ -16,7 +16,6 @@ use crate::plan::scenario::Scenario;
 use crate::property::{Failure, Property};
 use crate::random::{Random, hash_bytes};
 use crate::workload::{Ask, Request, Workload};
-use crate::workloads::Workloads;
 use crate::world::World;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
@@ -131,15 +130,13 @@ pub fn typed_world<A: App>(
     fit_to_any_app(&mut scenario);
     let callers =
         move || Callers { command, invariant: invariant.clone(), ledger: Arc::default(), sent: 0 };
-    World::with_workloads(scenario, Workloads::for_any_group(callers)).with_remote_clients(
-        |callers| {
-            Box::new(Callers {
-                invariant: callers.invariant.clone(),
-                ledger: callers.ledger.clone(),
-                ..*callers
-            })
-        },
-    )
+    World::of_groups(scenario, callers).with_remote_clients(|callers| {
+        Box::new(Callers {
+            invariant: callers.invariant.clone(),
+            ledger: callers.ledger.clone(),
+            ..*callers
+        })
+    })
 }
 
 fn fit_to_any_app(scenario: &mut Scenario) {
@@ -278,7 +275,7 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     }
 }
 
-impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
+impl<A: App> RemoteApp for Callers<'_, A> {
     fn command(&self, random: &mut Random) -> Bytes {
         let mut encoded = Vec::new();
         let accepted = encode_request(&(self.command)(random), &mut encoded).and_then(|()| {
@@ -295,16 +292,16 @@ impl<A: App> RemoteApp<Typed<A>> for Callers<'_, A> {
         admit::<A>(command, Some(origin))
     }
 
-    fn announced(&self, reader: &Reader<A>, member: NodeId) -> Option<ClientAddress> {
-        reader.client_address(member.0)
+    fn announced(&self, reader: &AnyReader, member: NodeId) -> Option<ClientAddress> {
+        reader.downcast::<Reader<A>>().client_address(member.0)
     }
 
-    fn count_steps(&self, reader: &Reader<A>) -> Bytes {
-        succeeded(&reader.steps()).expect("it is a number")
+    fn count_steps(&self, reader: &AnyReader) -> Bytes {
+        succeeded(&reader.downcast::<Reader<A>>().steps()).expect("it is a number")
     }
 
-    fn cursor(&self, reader: &Reader<A>, topic: &[u8], after: Option<u64>) -> Cursor {
-        reader.cursor(topic, after)
+    fn cursor(&self, reader: &AnyReader, topic: &[u8], after: Option<u64>) -> Cursor {
+        reader.downcast::<Reader<A>>().cursor(topic, after)
     }
 
     fn with_events(&self, read: &mut dyn FnMut(&EventLog)) {

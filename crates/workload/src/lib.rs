@@ -4,8 +4,7 @@
 //! and passes it to `driftless-play` for the lesson "Watch Raft decide". Hosts run the typed state
 //! machine in `bank.rs` instead of the store. `search.rs` tries new seeds, for `cargo xtask seeds`.
 //!
-//! The functions are not generic, so the simulator is compiled for each workload once, in this package. A unit test
-//! that ran a simulation would compile it again, so those tests are in `tests/all`.
+//! The functions are not generic, so the workloads are compiled once, with the optimisation of this package.
 
 #![forbid(unsafe_code)]
 

@@ -4,19 +4,17 @@ use crate::checks::final_state::{has_majority, states};
 use crate::cluster::member::SimMember;
 use crate::describe::describe_node;
 use crate::system::System;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::Role;
 
 /// Whether all members of the main group are running, agree on one leader, log and membership, have applied
 /// all entries and are idle. Members that add themselves must have become voters. Processes
 /// that are not members (removed, or never added) may be running, but must not lead.
-pub(super) fn has_converged<M: StateMachine>(system: &System<'_, M, impl Workload<M>>) -> bool {
+pub(super) fn has_converged(system: &System<'_>) -> bool {
     let Some(leader) = system.cluster.leader() else { return false };
     let Some(running) = &system.cluster.members[&leader].running else { return false };
     let (membership, leader_status) = (running.node().raft().membership(), running.node().status());
-    let is_member = |member: &&SimMember<M>| membership.contains(member.id);
-    let leads = |member: &SimMember<M>| {
+    let is_member = |member: &&SimMember| membership.contains(member.id);
+    let leads = |member: &SimMember| {
         let running = member.running.as_ref();
         running.is_some_and(|running| running.node().status().role == Role::Leader)
     };
@@ -50,9 +48,7 @@ pub(super) fn has_converged<M: StateMachine>(system: &System<'_, M, impl Workloa
 }
 
 /// Whether the verdict of each member is true, and no member waits for its recovery.
-pub(super) fn has_settled_comparisons<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-) -> bool {
+pub(super) fn has_settled_comparisons(system: &mut System<'_>) -> bool {
     if system.cluster.comparison_interval_us.is_none() {
         return true;
     }
@@ -70,9 +66,7 @@ pub(super) fn has_settled_comparisons<M: StateMachine>(
 }
 
 /// The state of each member, for a failure report.
-pub(super) fn describe_members<M: StateMachine>(
-    system: &System<'_, M, impl Workload<M>>,
-) -> String {
+pub(super) fn describe_members(system: &System<'_>) -> String {
     let System { cluster, clients, operator } = system;
     let mut lines = Vec::new();
     if cluster.has_hosts() {

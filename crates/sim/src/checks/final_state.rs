@@ -3,19 +3,14 @@
 use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::describe::list;
-use crate::linearizable::{Verdict, check};
 use crate::property::{Breach, Property, ensure};
 use crate::system::System;
-use crate::workload::{HistoryOf, Workload};
 use driftless_node::log::{Log, verify};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 
 /// Checks the final state of a run: equal machines, intact directories, linearizable
 /// histories.
-pub(crate) fn check_final_state<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-) -> Result<(), Breach> {
+pub(crate) fn check_final_state(system: &mut System<'_>) -> Result<(), Breach> {
     for group in system.cluster.workload_groups() {
         let same = same_state(system, group);
         system.cluster.enforce(system.cluster.in_group(group, same), ())?;
@@ -55,36 +50,11 @@ pub(crate) fn check_final_state<M: StateMachine>(
         );
     }
     let System { cluster, clients, .. } = system;
-    clients.check_histories(|group, workload, history| {
-        cluster.in_group(group, check_history(workload, history))
-    })
-}
-
-fn check_history<M: StateMachine, W: Workload<M>>(
-    workload: &W,
-    history: &HistoryOf<M, W>,
-) -> Result<(), Breach> {
-    if let Err(why) = workload.examine_history(history) {
-        return Err(Breach(Property::Machine, why));
-    }
-    match check(&workload.model(), history) {
-        Verdict::Linearizable => Ok(()),
-        Verdict::Violation(violation) => Err(Breach(Property::Linearizable, violation.to_string())),
-        Verdict::Undecided { key, configurations } => Err(Breach(
-            Property::Linearizable,
-            format!(
-                "the history of {key:?} has too many concurrent operations to be checked \
-                 ({configurations} configurations): let requests meet less often"
-            ),
-        )),
-    }
+    clients.check_histories(cluster)
 }
 
 /// The digests of the running members that store data.
-pub(super) fn states<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    group: GroupId,
-) -> Vec<(NodeId, u64)> {
+pub(super) fn states(system: &mut System<'_>, group: GroupId) -> Vec<(NodeId, u64)> {
     let workload = system.clients.workloads().of(group);
     let mut states = Vec::new();
     for replica in system.cluster.data_replicas(group) {
@@ -95,10 +65,7 @@ pub(super) fn states<M: StateMachine>(
     states
 }
 
-fn same_state<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    group: GroupId,
-) -> Result<(), Breach> {
+fn same_state(system: &mut System<'_>, group: GroupId) -> Result<(), Breach> {
     let states = states(system, group);
     for replica in system.cluster.data_replicas(group) {
         if let Err(why) =
@@ -117,10 +84,7 @@ fn same_state<M: StateMachine>(
 }
 
 /// Checks that the members end in the same state, if a majority agrees on a state.
-fn check_states(
-    cluster: &Cluster<'_, impl StateMachine>,
-    states: &[(NodeId, u64)],
-) -> Result<(), Breach> {
+fn check_states(cluster: &Cluster<'_>, states: &[(NodeId, u64)]) -> Result<(), Breach> {
     let is_equal = states.windows(2).all(|pair| pair[0].1 == pair[1].1);
     if is_equal || cluster.comparison_interval_us.is_some() && !has_majority(cluster, states) {
         return Ok(());
@@ -129,10 +93,7 @@ fn check_states(
     Err(Breach(Property::SameState, format!("members end in different states: {states}")))
 }
 
-pub(super) fn has_majority(
-    cluster: &Cluster<'_, impl StateMachine>,
-    states: &[(NodeId, u64)],
-) -> bool {
+pub(super) fn has_majority(cluster: &Cluster<'_>, states: &[(NodeId, u64)]) -> bool {
     let voters = || states.iter().filter(|(id, _)| cluster.committed.voters.contains(id));
     let count = |state: u64| voters().filter(|(_, other)| *other == state).count();
     voters().any(|(_, state)| 2 * count(*state) > voters().count())

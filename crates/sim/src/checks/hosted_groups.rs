@@ -9,9 +9,7 @@ use crate::plan::Plan;
 use crate::property::{Breach, ensure};
 use crate::stall::Stall;
 use crate::system::System;
-use crate::workload::Workload;
 use driftless_host::internal::{GroupRecord, host_of};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeSet;
 
@@ -20,10 +18,7 @@ const START_TIMEOUTS: u64 = 7;
 
 /// Whether each host runs exactly the members that the directory names, all moves have ended, and all
 /// members have applied the whole log of their group. A cluster of single members has no such groups.
-pub(super) fn hosted_groups_converged(
-    cluster: &Cluster<'_, impl StateMachine>,
-    operator: &Operator,
-) -> Condition {
+pub(super) fn hosted_groups_converged(cluster: &Cluster<'_>, operator: &Operator) -> Condition {
     let records = cluster.group_records();
     if let Some(lost) = operator.groups.live.iter().find(|group| !records.contains_key(group)) {
         return Err(Stall::Placement.because(format!("the metadata group lacks group {}.", lost.0)));
@@ -53,7 +48,7 @@ pub(super) fn hosted_groups_converged(
 }
 
 fn group_converged(
-    cluster: &Cluster<'_, impl StateMachine>,
+    cluster: &Cluster<'_>,
     group: GroupId,
     record: &GroupRecord,
     target: Option<&BTreeSet<NodeId>>,
@@ -88,8 +83,8 @@ fn group_converged(
 }
 
 /// Whether all members of the newest groups know their leader and reach each other. That must not be late.
-pub(super) fn check_new_groups<M: StateMachine>(
-    system: &System<'_, M, impl Workload<M>>,
+pub(super) fn check_new_groups(
+    system: &System<'_>,
     created_at: WorldTime,
 ) -> Result<Condition, Breach> {
     let cluster = &system.cluster;
@@ -120,6 +115,6 @@ pub(super) fn longest_timeout_us(plan: &Plan) -> u64 {
 }
 
 /// The state of each member of a group, for a failure report.
-pub(crate) fn describe_group(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> String {
+pub(crate) fn describe_group(cluster: &Cluster<'_>, group: GroupId) -> String {
     cluster.replicas(group).map(|(_, node)| describe_node(node)).collect()
 }

@@ -9,10 +9,8 @@ use crate::property::{Breach, ensure};
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use crate::system::System;
-use crate::workload::Workload;
 use driftless_host::internal::{Slot, host_of};
 use driftless_node::internal::Memory;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{NodeId, Raft, Role};
 
 /// No member may work for this many election timeouts, which is longer than any pause before a retry.
@@ -43,10 +41,7 @@ pub(super) enum IdleStage {
 
 impl IdleStage {
     /// Begins the next stage if the condition of this stage holds. The last stage ends the run.
-    pub(super) fn advance<M: StateMachine>(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-    ) -> Result<Condition, Breach> {
+    pub(super) fn advance(&mut self, system: &mut System<'_>) -> Result<Condition, Breach> {
         let condition = self.condition(system);
         let cluster = &mut system.cluster;
         if let Err(why) = &condition {
@@ -74,7 +69,7 @@ impl IdleStage {
         Ok(condition)
     }
 
-    fn condition<M: StateMachine>(self, system: &mut System<'_, M, impl Workload<M>>) -> Condition {
+    fn condition(self, system: &mut System<'_>) -> Condition {
         match self {
             Self::Quiescing => {
                 quiesced(&system.cluster, 0)?;
@@ -98,7 +93,7 @@ impl IdleStage {
 }
 
 /// Whether no member has worked for a while, which began at `since` at the earliest.
-fn quiesced(cluster: &Cluster<'_, impl StateMachine>, since: WorldTime) -> Condition {
+fn quiesced(cluster: &Cluster<'_>, since: WorldTime) -> Condition {
     let from = cluster.now.saturating_sub(QUIET_TIMEOUTS * cluster.plan.election_timeout_us);
     match cluster.hosted.working_since(from) {
         Some(group) => Err(Stall::Quiescence.because(format!(
@@ -112,7 +107,7 @@ fn quiesced(cluster: &Cluster<'_, impl StateMachine>, since: WorldTime) -> Condi
     }
 }
 
-fn resources_freed(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
+fn resources_freed(cluster: &Cluster<'_>) -> Condition {
     let records = cluster.group_records().into_values();
     let set_aside: Vec<Slot> =
         records.flat_map(|record| record.recoveries.set_aside).map(|old| old.slot).collect();
@@ -151,7 +146,7 @@ fn slot_of_snapshot(file_name: &str) -> Option<Slot> {
 }
 
 /// The time in which all groups must elect leaders. A host wakes only a limited number of them at once.
-fn failover_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
+fn failover_us(cluster: &Cluster<'_>) -> u64 {
     let waking_max = cluster.host_settings.map_or(1, |settings| settings.waking_max);
     let waves = (cluster.workload_groups().len() / waking_max) as u64;
     let is_distant = cluster.plan.latency_us > cluster.plan.election_timeout_us / 50;
@@ -159,7 +154,7 @@ fn failover_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
     (FAILOVER_TIMEOUTS + split_votes + waves) * longest_timeout_us(&cluster.plan)
 }
 
-fn failed_over(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
+fn failed_over(cluster: &Cluster<'_>) -> Condition {
     for group in cluster.workload_groups() {
         let connected =
             cluster.replicas(group).filter(|(replica, _)| replica.process.member != ISOLATED);
@@ -179,7 +174,7 @@ fn failed_over(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
 }
 
 /// The host that has returned leads a third of its share at least, among its groups of three voters.
-fn leaders_spread(cluster: &mut Cluster<'_, impl StateMachine>) -> Condition {
+fn leaders_spread(cluster: &mut Cluster<'_>) -> Condition {
     let mut groups = 0;
     let mut led = 0;
     for leader in cluster.workload_groups().into_iter().filter_map(|group| cluster.leader_of(group))

@@ -21,8 +21,6 @@ use crate::property::{Breach, ensure};
 use crate::report::Situation;
 use crate::stall::Stall;
 use crate::system::System;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
@@ -57,10 +55,7 @@ pub(crate) struct FinalChecks {
 
 impl FinalChecks {
     /// Moves the run to its next phase once all members agree.
-    pub(crate) fn check_convergence<M: StateMachine>(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-    ) -> Result<(), Breach> {
+    pub(crate) fn check_convergence(&mut self, system: &mut System<'_>) -> Result<(), Breach> {
         system.operator.redirect_stranded_members(&mut system.cluster, &mut system.clients);
         let condition = match system.cluster.phase {
             Phase::IdleGroups => self.idle_stage.advance(system)?,
@@ -87,10 +82,7 @@ impl FinalChecks {
     }
 
     /// Whether the operator's procedure has ended, if it has begun.
-    fn advance_procedure<M: StateMachine>(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-    ) -> Result<Condition, Breach> {
+    fn advance_procedure(&mut self, system: &mut System<'_>) -> Result<Condition, Breach> {
         let Some(procedure) = &mut self.procedure else { return Ok(Ok(())) };
         let Some(step) = procedure.current_step() else { return Ok(Ok(())) };
         let agreement = converged(system);
@@ -104,10 +96,7 @@ impl FinalChecks {
     }
 
     /// Takes the next step, if the cluster has converged.
-    fn advance<M: StateMachine>(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-    ) -> Condition {
+    fn advance(&mut self, system: &mut System<'_>) -> Condition {
         self.recovery
             .take_if(|recovery| recovery.advance(&mut system.cluster, &mut system.operator));
         require(self.recovery.is_none(), Stall::Recovery, || {
@@ -170,7 +159,7 @@ impl FinalChecks {
 }
 
 /// Whether all groups have recovered, and no request is open.
-fn converged<M: StateMachine>(system: &mut System<'_, M, impl Workload<M>>) -> Condition {
+fn converged(system: &mut System<'_>) -> Condition {
     let agree = has_converged(system) && has_settled_comparisons(system);
     require(agree, Stall::Agreement, || {
         "their logs or leaders differ, or requests are open.".into()
@@ -183,7 +172,7 @@ pub(crate) fn require(holds: bool, otherwise: Stall, why: impl FnOnce() -> Strin
 }
 
 /// Stops the clients, and begins to check whether the members agree.
-pub(crate) fn stop_clients(cluster: &mut Cluster<'_, impl StateMachine>) {
+pub(crate) fn stop_clients(cluster: &mut Cluster<'_>) {
     cluster.phase = Phase::Converging;
     let text = || "clients stop; all members must agree".into();
     cluster.announce(EventKind::Phase, text);

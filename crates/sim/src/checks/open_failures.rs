@@ -4,14 +4,13 @@
 use crate::checks::service::works;
 use crate::cluster::Cluster;
 use crate::stall::Stall;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Position};
 
 /// This many terms without a commit show that the members elect leaders, but lose them again.
 const SHORT_TERMS_MIN: u64 = 5;
 
 /// The kind of the failure if `group` does not serve.
-pub(crate) fn service_stall(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> Stall {
+pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     let Cluster { plan, lasting, .. } = cluster;
     let logs = || cluster.replicas(group).map(|(it, node)| (it.process.member, node.raft().last()));
     let working = || logs().filter(|(id, _)| works(cluster, *id));

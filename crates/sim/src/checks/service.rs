@@ -9,7 +9,6 @@ use crate::engine::network::Replica;
 use crate::plan::zone;
 use crate::stall::Stall;
 use driftless_host::internal::host_of;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::internal::may_vote;
 use driftless_node::raft::{GroupId, Membership, NodeId, Raft};
 
@@ -20,12 +19,12 @@ const ROUNDS_MAX: u64 = 60;
 const FIXED_US: u64 = 15_000_000;
 
 /// The time of one round: an election timeout, a sync, a batch and a round trip.
-pub(crate) fn round_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
+pub(crate) fn round_us(cluster: &Cluster<'_>) -> u64 {
     longest_timeout_us(&cluster.plan) + cluster.lasting.delays_us()
 }
 
 /// The time in which a group that can serve must answer.
-pub(crate) fn bound_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
+pub(crate) fn bound_us(cluster: &Cluster<'_>) -> u64 {
     // A host wakes only a limited number of groups at once.
     let waves = cluster.host_settings.map_or(0, |hosts| hosts.groups / hosts.waking_max as u64);
     FIXED_US + (ROUNDS_MAX + 4 * waves) * round_us(cluster)
@@ -33,7 +32,7 @@ pub(crate) fn bound_us(cluster: &Cluster<'_, impl StateMachine>) -> u64 {
 
 /// Whether the process of `id` runs with intact data and free space, and reaches all other such processes.
 /// Its disk and its state machines may be slow.
-pub(crate) fn works(cluster: &Cluster<'_, impl StateMachine>, id: NodeId) -> bool {
+pub(crate) fn works(cluster: &Cluster<'_>, id: NodeId) -> bool {
     let member = &cluster.members[&id];
     member.running.is_some()
         && member.damage == DiskDamage::None
@@ -43,7 +42,7 @@ pub(crate) fn works(cluster: &Cluster<'_, impl StateMachine>, id: NodeId) -> boo
 /// The replicas of `group` that must answer, if the process of `except` does not count. There are none unless the
 /// working voters are a quorum, and one of them can be elected.
 pub(crate) fn owing_replicas(
-    cluster: &Cluster<'_, impl StateMachine>,
+    cluster: &Cluster<'_>,
     group: GroupId,
     except: Option<NodeId>,
 ) -> Vec<Replica> {
@@ -100,7 +99,7 @@ fn covers_zones(membership: &Membership, zones: u64, is_working: impl Fn(NodeId)
 }
 
 /// Whether the members that are not dead are a quorum in the newest membership that they have.
-pub(crate) fn has_living_quorum(cluster: &Cluster<'_, impl StateMachine>, group: GroupId) -> bool {
+pub(crate) fn has_living_quorum(cluster: &Cluster<'_>, group: GroupId) -> bool {
     let lives = |id| !cluster.lasting.is_dead(host_of(id));
     let living =
         cluster.replicas(group).map(|(_, node)| node.raft()).filter(|raft| lives(raft.id()));
@@ -110,7 +109,7 @@ pub(crate) fn has_living_quorum(cluster: &Cluster<'_, impl StateMachine>, group:
 }
 
 /// Whether each working host has started the members whose data it has. It needs one other host for that.
-pub(crate) fn hosts_run_their_members(cluster: &Cluster<'_, impl StateMachine>) -> Condition {
+pub(crate) fn hosts_run_their_members(cluster: &Cluster<'_>) -> Condition {
     // Hosts that have joined later may not know each other.
     let knows_others = |id| cluster.initial.contains(id) && cluster.members[&id].wiped.is_empty();
     let hosts = cluster.hosts().map(|(process, host)| (process.member, host));

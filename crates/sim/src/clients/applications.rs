@@ -4,9 +4,9 @@ use crate::application::{AskResult, Host};
 use crate::cluster::Cluster;
 use crate::engine::event::{Phase, SimEvent, ToProcess};
 use crate::engine::network::Replica;
+use crate::erased::AnyWorkload;
 use crate::property::{Breach, Property};
-use crate::workload::{Ask, Workload};
-use driftless_node::machine::StateMachine;
+use crate::workload::Ask;
 use driftless_node::raft::Role;
 use driftless_node::{Answer, ClientRequest, Node, RequestToken};
 use std::collections::BTreeMap;
@@ -27,10 +27,10 @@ impl Applications {
     }
 
     /// Runs the application of a replica, and returns its requests with their numbers.
-    pub(super) fn run_application<M: StateMachine>(
+    pub(super) fn run_application(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workload: &mut impl Workload<M>,
+        cluster: &mut Cluster<'_>,
+        workload: &mut dyn AnyWorkload,
         replica: Replica,
     ) -> Result<Vec<(u64, Ask)>, Breach> {
         let id = replica.process.member;
@@ -61,7 +61,7 @@ impl Applications {
     /// Records a request of the application, and returns it as a request to the node.
     pub(super) fn submit_ask(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
         number: u64,
         ask: Ask,
@@ -97,9 +97,9 @@ impl Applications {
 }
 
 /// Schedules the next turn of the application, if the workload has an application.
-pub(super) fn schedule_application<M: StateMachine>(
-    cluster: &mut Cluster<'_, M>,
-    workload: &mut impl Workload<M>,
+pub(super) fn schedule_application(
+    cluster: &mut Cluster<'_>,
+    workload: &mut dyn AnyWorkload,
     replica: Replica,
 ) {
     if let Some(interval_us) = workload.application_interval_us()

@@ -6,23 +6,18 @@ use crate::describe::describe_answer;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{ClientEvent, SimEvent};
 use crate::engine::network::{Process, Replica};
+use crate::erased::{AnyHistory, AnyWorkload, InputId, OutputId};
 use crate::history::{History, OperationId};
-use crate::linearizable::Model;
 use crate::observer::Observation;
 use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;
 use crate::stall::Stall;
-use crate::workload::{Ask, HistoryOf, Request, Workload};
-use driftless_node::machine::StateMachine;
+use crate::workload::{Ask, Request};
 use driftless_node::raft::{GroupId, Index, NodeId, Role};
 use driftless_node::{Answer, ClientRequest, Node, RequestError, RequestToken};
 use std::collections::BTreeMap;
-
-type ModelInput<M, W> = <<W as Workload<M>>::Model as Model>::Input;
-
-type ModelOutput<M, W> = <<W as Workload<M>>::Model as Model>::Output;
 
 /// A client.
 #[derive(Debug)]
@@ -51,24 +46,22 @@ enum Sender {
 }
 
 /// A request without an answer yet.
-#[derive(Debug)]
-struct PendingRequest<I, O> {
+struct PendingRequest {
     sender: Sender,
     operation: OperationId,
-    input: I,
+    input: InputId,
     is_read: bool,
     receiver: Replica,
     sent_at: WorldTime,
     /// The highest commit index of all members at the time of the request.
     committed: Index,
     /// The node's answer, on its way to the client.
-    answer: Option<ClientOutcome<O>>,
+    answer: Option<ClientOutcome>,
 }
 
 /// An answer, as the client receives it.
-#[derive(Debug)]
-enum ClientOutcome<O> {
-    Output(O),
+enum ClientOutcome {
+    Output(OutputId),
     Refused,
     Unknown,
 }
@@ -82,21 +75,19 @@ pub(super) struct Load {
 }
 
 /// The clients of one group, their requests, and the history that they record.
-pub(super) struct DirectClients<M: StateMachine, W: Workload<M>> {
+pub(super) struct DirectClients {
     group: GroupId,
     think_us_max: u64,
     all: Vec<Client>,
     random: Random,
     /// Requests without an answer.
-    pending: BTreeMap<RequestToken, Pending<M, W>>,
+    pending: BTreeMap<RequestToken, PendingRequest>,
     /// When the last successful probe was sent, by its replica and by whether it was a read.
     served_probes: BTreeMap<(Replica, bool), WorldTime>,
-    history: HistoryOf<M, W>,
+    history: AnyHistory,
 }
 
-type Pending<M, W> = PendingRequest<ModelInput<M, W>, ModelOutput<M, W>>;
-
-impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
+impl DirectClients {
     pub(super) fn new(group: GroupId, members: u64, load: Load, random: Random) -> Self {
         let all = (0..load.clients).map(|number| Client::new(number, members)).collect();
         Self {
@@ -114,12 +105,12 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         self.pending.len()
     }
 
-    pub(super) fn history(&self) -> &HistoryOf<M, W> {
+    pub(super) fn history(&self) -> &AnyHistory {
         &self.history
     }
 
     /// Schedules the first request of each client.
-    pub(super) fn schedule_first_requests(&mut self, cluster: &mut Cluster<'_, M>) {
+    pub(super) fn schedule_first_requests(&mut self, cluster: &mut Cluster<'_>) {
         for client in 0..self.all.len() {
             let at = self.random.below(cluster.plan.election_timeout_us * 3);
             cluster.after(at, SimEvent::Client(self.group, ClientEvent::NextClientRequest(client)));
@@ -128,8 +119,8 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
 
     pub(super) fn send_client_request(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workload: &mut W,
+        cluster: &mut Cluster<'_>,
+        workload: &mut dyn AnyWorkload,
         number: usize,
     ) {
         if !cluster.has_load(self.group) || self.all[number].pending_request.is_some() {
@@ -145,12 +136,12 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             return;
         };
         let request = workload.next(&mut self.random);
-        let token = self.send_request(cluster, Sender::Client(number), receiver, request);
+        let token = self.send_request(cluster, workload, Sender::Client(number), receiver, request);
         self.all[number].pending_request = Some(token);
     }
 
     /// A random member, for the next request of a client.
-    fn random_member(&mut self, cluster: &mut Cluster<'_, M>) -> NodeId {
+    fn random_member(&mut self, cluster: &mut Cluster<'_>) -> NodeId {
         let members: Vec<NodeId> = cluster.current_members().collect();
         self.random.pick(&members).copied().unwrap_or(NodeId(1))
     }
@@ -158,10 +149,11 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     /// Sends a request to a member and records it in the history.
     fn send_request(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
+        workload: &dyn AnyWorkload,
         sender: Sender,
         receiver: Replica,
-        request: Request<ModelInput<M, W>>,
+        request: Request<InputId>,
     ) -> RequestToken {
         let token = cluster.new_token();
         let Request { input, ask } = request;
@@ -170,13 +162,15 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
             Sender::Probe { timeout_us } => timeout_us,
             Sender::Client(_) | Sender::Final => cluster.plan.patience_us,
         };
-        cluster.log_about(receiver, |name| format!("client {number} sends to {name}: {input:?}"));
+        cluster.log_about(receiver, |name| {
+            format!("client {number} sends to {name}: {}", workload.describe_input(input))
+        });
         if cluster.is_observed() {
             let (token, client, member) = (token.0, number, receiver.process.member);
-            let text = format!("{input:?}");
+            let text = workload.describe_input(input);
             cluster.observe(Observation::Request { token, client, member, text });
         }
-        let operation = self.history.invoke(number, input.clone(), cluster.now * 1_000);
+        let operation = self.history.invoke(number, input, cluster.now * 1_000);
         let member =
             cluster.members.get_mut(&receiver.process.member).expect("a member of this world");
         let deadline = member.clock.at(cluster.now).after(patience_us);
@@ -219,7 +213,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         }
     }
 
-    fn schedule_client_request(&mut self, cluster: &mut Cluster<'_, M>, number: usize) {
+    fn schedule_client_request(&mut self, cluster: &mut Cluster<'_>, number: usize) {
         let think_us = self.random.below(self.think_us_max + 1);
         cluster
             .after(think_us, SimEvent::Client(self.group, ClientEvent::NextClientRequest(number)));
@@ -228,8 +222,8 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     /// A request reaches its member. Returns whether to pass it to the node.
     pub(super) fn on_request_arrival(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workload: &mut W,
+        cluster: &mut Cluster<'_>,
+        workload: &mut dyn AnyWorkload,
         request: &ClientRequest,
     ) -> Result<bool, Breach> {
         let token = request.token();
@@ -255,8 +249,8 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     /// A node answers a request.
     pub(super) fn on_answer(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workload: &mut W,
+        cluster: &mut Cluster<'_>,
+        workload: &mut dyn AnyWorkload,
         replica: Replica,
         token: RequestToken,
         answer: Answer,
@@ -286,10 +280,15 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
                 let check =
                     cluster.checker(self.group).check_acknowledged(process.member, position);
                 cluster.enforce(check, ())?;
-                match workload.output(&pending.input, &reply) {
+                match workload.output(pending.input, &reply) {
                     Ok(output) => ClientOutcome::Output(output),
                     Err(why) => {
-                        ensure!(false, Linearizable, "no reply to {:?}: {why}", pending.input);
+                        ensure!(
+                            false,
+                            Linearizable,
+                            "no reply to {}: {why}",
+                            workload.describe_input(pending.input)
+                        );
                         ClientOutcome::Unknown
                     }
                 }
@@ -302,10 +301,15 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
                         check_read_freshness(process, status.applied_index, pending.committed);
                     cluster.enforce(fresh, ())?;
                 }
-                ClientOutcome::Output(workload.read(&pending.input, &cluster.reader(replica)))
+                ClientOutcome::Output(workload.read(pending.input, &cluster.reader(replica)))
             }
             Answer::Changed | Answer::Transferred | Answer::Replied(_) => {
-                ensure!(false, AnsweredOnce, "{:?} has an answer of the wrong kind", pending.input);
+                ensure!(
+                    false,
+                    AnsweredOnce,
+                    "{} has an answer of the wrong kind",
+                    workload.describe_input(pending.input)
+                );
                 ClientOutcome::Unknown
             }
             Answer::Refused(
@@ -329,8 +333,9 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
                 || is_corrupt,
             || {
                 format!(
-                    "member {} does not execute {:?}: {answer_text}",
-                    process.member, pending.input
+                    "member {} does not execute {}: {answer_text}",
+                    process.member,
+                    workload.describe_input(pending.input)
                 )
             },
         )?;
@@ -361,7 +366,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         if cluster.has_event_log() || cluster.is_observed() {
             let number = self.number_of(pending.sender, replica);
             let outcome = match &outcome {
-                ClientOutcome::Output(output) => format!("{output:?}"),
+                ClientOutcome::Output(output) => workload.describe_output(*output),
                 ClientOutcome::Refused => format!("refused, {answer_text}"),
                 ClientOutcome::Unknown => "outcome unknown".to_owned(),
             };
@@ -374,7 +379,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         Ok(())
     }
 
-    pub(super) fn on_answer_arrival(&mut self, cluster: &mut Cluster<'_, M>, token: RequestToken) {
+    pub(super) fn on_answer_arrival(&mut self, cluster: &mut Cluster<'_>, token: RequestToken) {
         let Some(PendingRequest {
             sender,
             operation,
@@ -403,14 +408,16 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
 
     pub(super) fn on_client_timeout(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
+        workload: &dyn AnyWorkload,
         token: RequestToken,
     ) -> Result<(), Breach> {
         let Some(pending) = self.pending.remove(&token) else { return Ok(()) };
         Stall::Client.unless(pending.sender != Sender::Final, || {
             format!(
-                "member {} does not answer {:?}",
-                pending.receiver.process.member, pending.input
+                "member {} does not answer {}",
+                pending.receiver.process.member,
+                workload.describe_input(pending.input)
             )
         })?;
         let responsive_since =
@@ -418,9 +425,9 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         ensure!(
             responsive_since.is_none_or(|since| since > pending.sent_at),
             AnsweredOnce,
-            "member {} was never paused and did not answer {:?} by its deadline",
+            "member {} was never paused and did not answer {} by its deadline",
             pending.receiver.process.member,
-            pending.input
+            workload.describe_input(pending.input)
         );
         cluster.count(Situation::UnknownOutcome);
         if cluster.is_observed() {
@@ -430,7 +437,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
         Ok(())
     }
 
-    fn continue_client(&mut self, cluster: &mut Cluster<'_, M>, sender: Sender) {
+    fn continue_client(&mut self, cluster: &mut Cluster<'_>, sender: Sender) {
         if let Sender::Client(number) = sender {
             self.all[number].pending_request = None;
             self.schedule_client_request(cluster, number);
@@ -438,7 +445,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     }
 
     /// The replica ended: its clients lose their connections.
-    pub(super) fn disconnect_clients(&mut self, cluster: &mut Cluster<'_, M>, replica: Replica) {
+    pub(super) fn disconnect_clients(&mut self, cluster: &mut Cluster<'_>, replica: Replica) {
         let lost: Vec<RequestToken> = self
             .pending
             .iter()
@@ -455,24 +462,30 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     /// Sends a member the final reads of the workload, and one more write.
     pub(super) fn send_final_requests(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workload: &mut W,
+        cluster: &mut Cluster<'_>,
+        workload: &mut dyn AnyWorkload,
         id: NodeId,
     ) {
         let Some(replica) = cluster.replica_on(id, self.group) else { return };
         for input in workload.last_reads() {
-            self.send_request(cluster, Sender::Final, replica, Request { input, ask: Ask::Read });
+            self.send_request(
+                cluster,
+                workload,
+                Sender::Final,
+                replica,
+                Request { input, ask: Ask::Read },
+            );
         }
         if let Some(request) = self.next_write(workload) {
-            self.send_request(cluster, Sender::Final, replica, request);
+            self.send_request(cluster, workload, Sender::Final, replica, request);
         }
     }
 
     /// See [`Clients::probe`](super::Clients::probe). A replica has at most one write and one read at a time.
     pub(super) fn probe(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workload: &mut W,
+        cluster: &mut Cluster<'_>,
+        workload: &mut dyn AnyWorkload,
         replica: Replica,
         since: WorldTime,
         timeout_us: u64,
@@ -497,7 +510,13 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
                 self.next_write(workload)
             };
             if let Some(request) = request {
-                self.send_request(cluster, Sender::Probe { timeout_us }, replica, request);
+                self.send_request(
+                    cluster,
+                    workload,
+                    Sender::Probe { timeout_us },
+                    replica,
+                    request,
+                );
                 has_served = false;
             }
         }
@@ -505,7 +524,7 @@ impl<M: StateMachine, W: Workload<M>> DirectClients<M, W> {
     }
 
     /// `None` if the workload only reads.
-    fn next_write(&mut self, workload: &mut W) -> Option<Request<ModelInput<M, W>>> {
+    fn next_write(&mut self, workload: &mut dyn AnyWorkload) -> Option<Request<InputId>> {
         let mut requests = (0..1_000).map(|_| workload.next(&mut self.random));
         requests.find(|request| matches!(request.ask, Ask::Command(_)))
     }

@@ -13,7 +13,6 @@ use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;
 use bytes::Bytes;
-use driftless_node::machine::StateMachine;
 use driftless_node::{Answer, ClientRequest, ReplyTo, RequestToken};
 use std::collections::BTreeMap;
 
@@ -44,7 +43,7 @@ impl LeaderRequests {
     }
 
     /// The application on a random member sends a request to the leader.
-    pub(super) fn ask_leader(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+    pub(super) fn ask_leader(&mut self, cluster: &mut Cluster<'_>) {
         if !cluster.has_load(self.group) {
             return;
         }
@@ -73,7 +72,7 @@ impl LeaderRequests {
     /// A node passes a request to its application.
     pub(super) fn reply_as_application(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         process: Process,
         request: Bytes,
         reply_to: ReplyTo,
@@ -91,7 +90,7 @@ impl LeaderRequests {
     /// A node answers a request. Returns false if it is no request to the leader.
     pub(super) fn on_leader_answer(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         process: Process,
         token: RequestToken,
         answer: &Answer,
@@ -120,7 +119,7 @@ impl LeaderRequests {
     /// The application would give up waiting.
     pub(super) fn on_timeout(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         token: RequestToken,
     ) -> Result<(), Breach> {
         let Some(sent) = self.sent.remove(&token) else { return Ok(()) };

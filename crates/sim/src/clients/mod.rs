@@ -4,12 +4,10 @@
 
 mod applications;
 mod direct;
-pub(crate) mod emitted;
 mod leader_requests;
 mod pipes;
 mod ports;
 mod remote;
-pub(crate) mod remote_app;
 mod streams;
 
 use crate::clients::applications::{Applications, schedule_application};
@@ -17,19 +15,17 @@ use crate::clients::direct::{DirectClients, Load};
 use crate::clients::leader_requests::LeaderRequests;
 use crate::clients::ports::Ports;
 use crate::clients::remote::RemoteClients;
-use crate::clients::remote_app::RemoteApp;
 use crate::clients::streams::{Arrival, Streams};
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{ClientEvent, PortEvent, RemoteEvent, SimEvent, SocketEvent};
 use crate::engine::network::{End, Process, Replica};
+use crate::erased::Workloads;
 use crate::plan::Plan;
 use crate::property::{Breach, Check};
 use crate::random::Random;
-use crate::workload::{Ask, HistoryOf, Workload};
-use crate::workloads::Workloads;
+use crate::workload::Ask;
 use bytes::Bytes;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Answer, ClientRequest, ReplyTo, RequestToken};
 use std::collections::BTreeMap;
@@ -37,55 +33,37 @@ use std::collections::BTreeMap;
 /// Only this many hosted groups have the clients of the plan. The others have one client with long pauses.
 const BUSY_GROUPS: usize = 3;
 
-/// Returns the interface that remote clients need to the typed workload of a group.
-pub(crate) type RemoteAppOf<'a, M, W> = fn(&W) -> Box<dyn RemoteApp<M> + 'a>;
-
 /// The workloads, and all clients that run them.
-pub(crate) struct Clients<'a, M: StateMachine, W: Workload<M>> {
-    workloads: Workloads<'a, W>,
+pub(crate) struct Clients<'a> {
+    workloads: Workloads<'a>,
     /// A hosted group gets its clients when its first member starts.
-    groups: BTreeMap<GroupId, GroupClients<'a, M, W>>,
-    /// Only simulations of a typed state machine have remote clients.
-    remote_app_of: Option<RemoteAppOf<'a, M, W>>,
+    groups: BTreeMap<GroupId, GroupClients<'a>>,
     streams: Streams,
     random: Random,
 }
 
-struct GroupClients<'a, M: StateMachine, W: Workload<M>> {
+struct GroupClients<'a> {
     is_busy: bool,
-    direct: DirectClients<M, W>,
+    direct: DirectClients,
     applications: Applications,
     leader_requests: LeaderRequests,
-    remote: Option<RemoteClients<'a, M>>,
+    remote: Option<RemoteClients<'a>>,
 }
 
-impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
-    pub(crate) fn new(plan: &Plan, workloads: Workloads<'a, W>, random: Random) -> Self {
-        Self {
-            workloads,
-            groups: BTreeMap::new(),
-            remote_app_of: None,
-            streams: Streams::new(plan),
-            random,
-        }
+impl<'a> Clients<'a> {
+    pub(crate) fn new(plan: &Plan, workloads: Workloads<'a>, random: Random) -> Self {
+        Self { workloads, groups: BTreeMap::new(), streams: Streams::new(plan), random }
     }
 
-    /// Gives each member a port, and adds clients for the ports.
-    pub(crate) fn add_remote(&mut self, remote_app_of: RemoteAppOf<'a, M, W>) {
-        self.remote_app_of = Some(remote_app_of);
-    }
-
-    pub(crate) fn workloads(&mut self) -> &mut Workloads<'a, W> {
+    pub(crate) fn workloads(&mut self) -> &mut Workloads<'a> {
         &mut self.workloads
     }
 
-    /// Calls `check` with the workload and the history of each group, also of deleted groups.
-    pub(crate) fn check_histories(
-        &mut self,
-        check: impl Fn(GroupId, &W, &HistoryOf<M, W>) -> Check,
-    ) -> Check {
+    /// Checks the history of each group, also of deleted groups.
+    pub(crate) fn check_histories(&mut self, cluster: &Cluster<'_>) -> Check {
         for (group, clients) in &self.groups {
-            check(*group, self.workloads.of(*group), clients.direct.history())?;
+            let check = self.workloads.of(*group).check_history(clients.direct.history());
+            cluster.in_group(*group, check)?;
         }
         Ok(())
     }
@@ -106,13 +84,13 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     }
 
     /// Whether no client waits for an answer or an event.
-    pub(crate) fn are_done(&self, cluster: &Cluster<'_, M>) -> bool {
+    pub(crate) fn are_done(&self, cluster: &Cluster<'_>) -> bool {
         let mut remote = self.groups.values().filter_map(|clients| clients.remote.as_ref());
         self.pending_count() == 0 && remote.all(|remote| remote.are_done(cluster))
     }
 
     /// Creates the clients of a group. Their direct requests wait for [`begin`](Self::begin).
-    pub(crate) fn add_group(&mut self, cluster: &mut Cluster<'_, M>, group: GroupId) {
+    pub(crate) fn add_group(&mut self, cluster: &mut Cluster<'_>, group: GroupId) {
         let busy =
             self.groups.iter().filter(|(id, clients)| clients.is_busy && cluster.has_load(**id));
         let is_busy = busy.count() < BUSY_GROUPS && cluster.has_load(group);
@@ -132,15 +110,14 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
             leader_requests: LeaderRequests::new(group, seed),
             remote: None,
         };
-        if is_busy && let Some(remote_app_of) = self.remote_app_of {
-            let app = remote_app_of(self.workloads.of(group));
+        if is_busy && let Some(app) = self.workloads.take_remote_app(group) {
             clients.remote = Some(RemoteClients::new(cluster, &self.streams, group, seed, app));
         }
         self.groups.insert(group, clients);
     }
 
     /// Schedules the first requests to a group.
-    pub(crate) fn begin(&mut self, cluster: &mut Cluster<'_, M>, group: GroupId) {
+    pub(crate) fn begin(&mut self, cluster: &mut Cluster<'_>, group: GroupId) {
         let clients = self.group(group);
         clients.direct.schedule_first_requests(cluster);
         if cluster.plan.asks_leader && clients.is_busy {
@@ -150,7 +127,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
 
     pub(crate) fn on_event(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         group: GroupId,
         event: ClientEvent,
     ) -> Check {
@@ -161,7 +138,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
             }
             ClientEvent::AnswerArrives(token) => clients.direct.on_answer_arrival(cluster, token),
             ClientEvent::ClientTimeout(token) => {
-                clients.direct.on_client_timeout(cluster, token)?;
+                clients.direct.on_client_timeout(cluster, self.workloads.of(group), token)?;
             }
             ClientEvent::AskLeader => clients.leader_requests.ask_leader(cluster),
             ClientEvent::LeaderRequestTimeout(token) => {
@@ -177,7 +154,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     }
 
     /// Passes the bytes that have arrived on a connection with a host to their callers or ports.
-    pub(crate) fn on_socket(&mut self, cluster: &mut Cluster<'_, M>, event: SocketEvent) -> Check {
+    pub(crate) fn on_socket(&mut self, cluster: &mut Cluster<'_>, event: SocketEvent) -> Check {
         let end = event.end;
         for Arrival { replica, pipe, bytes } in self.streams.on_event(cluster, event)? {
             let Replica { process, group } = replica;
@@ -208,7 +185,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     }
 
     /// A replica has started: its application starts too, and the port of a single member.
-    pub(crate) fn on_replica_start(&mut self, cluster: &mut Cluster<'_, M>, replica: Replica) {
+    pub(crate) fn on_replica_start(&mut self, cluster: &mut Cluster<'_>, replica: Replica) {
         if !self.groups.contains_key(&replica.group) {
             self.add_group(cluster, replica.group);
             self.begin(cluster, replica.group);
@@ -222,7 +199,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     }
 
     /// A replica has ended: its clients lose their connections.
-    pub(crate) fn on_replica_end(&mut self, cluster: &mut Cluster<'_, M>, replica: Replica) {
+    pub(crate) fn on_replica_end(&mut self, cluster: &mut Cluster<'_>, replica: Replica) {
         let clients = self.groups.get_mut(&replica.group).expect("the group has clients");
         if let Some(ports) = clients.ports() {
             ports.close_port(cluster, &mut self.streams, replica.process);
@@ -232,7 +209,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     }
 
     /// A process has ended, with all of its replicas.
-    pub(crate) fn on_process_end(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+    pub(crate) fn on_process_end(&mut self, cluster: &mut Cluster<'_>, process: Process) {
         self.streams.on_process_end(cluster, process);
         for group in self.groups.keys().copied().collect::<Vec<_>>() {
             self.on_replica_end(cluster, Replica { process, group });
@@ -240,7 +217,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     }
 
     /// The state machine of a replica may have changed.
-    pub(crate) fn on_machine_change(&mut self, cluster: &mut Cluster<'_, M>, replica: Replica) {
+    pub(crate) fn on_machine_change(&mut self, cluster: &mut Cluster<'_>, replica: Replica) {
         if let Some(ports) = self.groups.get_mut(&replica.group).and_then(GroupClients::ports) {
             ports.wake_port(cluster, replica.process);
         }
@@ -249,7 +226,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     /// Passes an event to a port, unless that port was closed.
     pub(crate) fn on_port(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
         generation: u64,
         event: PortEvent,
@@ -270,7 +247,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     /// A request reaches its member. Returns whether to pass it to the node.
     pub(crate) fn admit_request(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         group: GroupId,
         request: &ClientRequest,
     ) -> Result<bool, Breach> {
@@ -284,7 +261,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     /// Passes the answer of a node to the client that has sent the request.
     pub(crate) fn pass_answer(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
         token: RequestToken,
         answer: Answer,
@@ -305,7 +282,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     /// A leader passes the request of another member to its application.
     pub(crate) fn pass_request(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
         request: Bytes,
         reply_to: ReplyTo,
@@ -317,7 +294,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     /// Runs the application of a replica, and returns its requests with their numbers.
     pub(crate) fn application_turn(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
     ) -> Result<Vec<(u64, Ask)>, Breach> {
         let clients = self.groups.get_mut(&replica.group).expect("the group has clients");
@@ -327,7 +304,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     /// Records a request of an application, and returns it as a request to the node.
     pub(crate) fn application_request(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
         number: u64,
         ask: Ask,
@@ -336,7 +313,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     }
 
     /// Sends the replica of `group` in the process of `id` the final reads, and one more write.
-    pub(crate) fn finish_with(&mut self, cluster: &mut Cluster<'_, M>, group: GroupId, id: NodeId) {
+    pub(crate) fn finish_with(&mut self, cluster: &mut Cluster<'_>, group: GroupId, id: NodeId) {
         let clients = self.groups.get_mut(&group).expect("the group has clients");
         clients.direct.send_final_requests(cluster, self.workloads.of(group), id);
     }
@@ -344,7 +321,7 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
     /// Whether `replica` has served a write and a read that were sent since this time. Otherwise sends them.
     pub(crate) fn probe(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
         since: WorldTime,
         timeout_us: u64,
@@ -353,13 +330,13 @@ impl<'a, M: StateMachine, W: Workload<M>> Clients<'a, M, W> {
         clients.direct.probe(cluster, self.workloads.of(replica.group), replica, since, timeout_us)
     }
 
-    fn group(&mut self, group: GroupId) -> &mut GroupClients<'a, M, W> {
+    fn group(&mut self, group: GroupId) -> &mut GroupClients<'a> {
         self.groups.get_mut(&group).expect("the group has clients")
     }
 }
 
-impl<'a, M: StateMachine, W: Workload<M>> GroupClients<'a, M, W> {
-    fn ports(&mut self) -> Option<&mut Ports<'a, M>> {
+impl<'a> GroupClients<'a> {
+    fn ports(&mut self) -> Option<&mut Ports<'a>> {
         self.remote.as_mut().map(|remote| &mut remote.ports)
     }
 }

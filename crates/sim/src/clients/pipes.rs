@@ -7,7 +7,6 @@ use crate::engine::event::{Phase, Pipe};
 use crate::engine::network::Process;
 use crate::random::Random;
 use bytes::Bytes;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
 /// The ID of the cluster in the hello of a client.
@@ -16,16 +15,13 @@ pub(super) const CLUSTER: u64 = 1;
 pub(super) const CLIENTS: usize = 3;
 
 /// The process that listens at an address for clients, which is the number of its member.
-pub(super) fn listener_at(
-    cluster: &Cluster<'_, impl StateMachine>,
-    address: &str,
-) -> Option<Process> {
+pub(super) fn listener_at(cluster: &Cluster<'_>, address: &str) -> Option<Process> {
     cluster.members.get(&NodeId(address.parse().ok()?))?.process()
 }
 
 /// The pieces in which bytes arrive, with their times. An empty one closes the connection.
 pub(super) fn carry(
-    cluster: &Cluster<'_, impl StateMachine>,
+    cluster: &Cluster<'_>,
     random: &mut Random,
     pipe: &mut Pipe,
     mut bytes: Bytes,

@@ -5,10 +5,10 @@
 //! large answers. They read slowly, or freeze and keep their connections open for ever.
 
 use crate::clients::pipes::carry;
-use crate::clients::remote_app::RemoteApp;
 use crate::clients::streams::Streams;
 use crate::cluster::Cluster;
 use crate::cluster::running::Running;
+use crate::erased::{AnyReader, RemoteApp};
 use crate::stall::Stall;
 use driftless_host::internal::{Directory, host_of};
 
@@ -18,7 +18,6 @@ use crate::property::Breach;
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{Answer, ClientRequest, Members, Node, RequestToken};
 use driftless_typed::CallError;
@@ -40,9 +39,9 @@ const ANSWER_BYTES: usize = 48 << 10;
 const HELD_BYTES_MAX: usize = SMALL_BUDGET_BYTES + ANSWER_BYTES + (24 << 10);
 
 /// The ports of the running processes.
-pub(super) struct Ports<'a, M: StateMachine> {
+pub(super) struct Ports<'a> {
     pub(super) group: GroupId,
-    pub(super) app: Box<dyn RemoteApp<M> + 'a>,
+    pub(super) app: Box<dyn RemoteApp + 'a>,
     /// Decides about the connections and about the calls of the clients.
     pub(super) random: Random,
     limits: Limits,
@@ -80,20 +79,20 @@ impl Wake for HasEvents {
 }
 
 /// The member, as its port sees it during one call.
-struct Member<'a, M: StateMachine> {
+struct Member<'a> {
     id: NodeId,
     /// The directory of its host, which has the addresses for clients.
     directory: Option<&'a Directory>,
     node: &'a Node,
-    reader: M::Reader,
-    app: &'a dyn RemoteApp<M>,
+    reader: AnyReader,
+    app: &'a dyn RemoteApp,
     requests: Vec<(Ticket, Option<Bytes>, Time)>,
     woken: Vec<u64>,
     has_queries: bool,
     ended: Vec<u64>,
 }
 
-impl<M: StateMachine> PortMember for Member<'_, M> {
+impl PortMember for Member<'_> {
     fn ids(&self) -> (NodeId, Option<NodeId>) {
         (self.id, self.node.status().leader)
     }
@@ -154,12 +153,7 @@ type Work = (Vec<(u64, Vec<u8>)>, Vec<(u64, PortEvent)>);
 
 impl SimPort {
     /// Writes to the connections, and begins a query. `greed` decides how greedy clients behave.
-    fn work<M: StateMachine>(
-        &mut self,
-        now: Time,
-        member: &mut Member<'_, M>,
-        mut greed: Option<&mut Random>,
-    ) -> Work {
+    fn work(&mut self, now: Time, member: &mut Member<'_>, mut greed: Option<&mut Random>) -> Work {
         let (mut outputs, mut later) = Work::default();
         while member.has_queries || !member.woken.is_empty() {
             if std::mem::take(&mut member.has_queries)
@@ -201,10 +195,10 @@ impl SimPort {
     }
 }
 
-impl<'a, M: StateMachine> Ports<'a, M> {
+impl<'a> Ports<'a> {
     pub(super) fn new(
         group: GroupId,
-        app: Box<dyn RemoteApp<M> + 'a>,
+        app: Box<dyn RemoteApp + 'a>,
         mut random: Random,
         limits: Limits,
     ) -> Self {
@@ -222,7 +216,7 @@ impl<'a, M: StateMachine> Ports<'a, M> {
     }
 }
 
-impl<M: StateMachine> Ports<'_, M> {
+impl Ports<'_> {
     /// An event for the current port of a process.
     pub(super) fn event(&self, process: Process, event: PortEvent) -> SimEvent {
         let generation = self.generation(process);
@@ -234,7 +228,7 @@ impl<M: StateMachine> Ports<'_, M> {
     }
 
     /// Opens the port of a process, unless it is open.
-    pub(super) fn open_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+    pub(super) fn open_port(&mut self, cluster: &mut Cluster<'_>, process: Process) {
         if self.open.contains_key(&process) {
             return;
         }
@@ -252,7 +246,7 @@ impl<M: StateMachine> Ports<'_, M> {
     /// Closes the port of a process. Its clients learn of it, unless its machine has lost power.
     pub(super) fn close_port(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         streams: &mut Streams,
         process: Process,
     ) {
@@ -266,7 +260,7 @@ impl<M: StateMachine> Ports<'_, M> {
     }
 
     /// The state machine of a process has changed, which may have woken its port.
-    pub(super) fn wake_port(&mut self, cluster: &mut Cluster<'_, M>, process: Process) {
+    pub(super) fn wake_port(&mut self, cluster: &mut Cluster<'_>, process: Process) {
         let port = self.open.get(&process);
         if port.is_some_and(|port| port.has_events.0.swap(false, Relaxed)) {
             cluster.after(1, self.event(process, PortEvent::HasEvents));
@@ -280,7 +274,7 @@ impl<M: StateMachine> Ports<'_, M> {
 
     pub(super) fn on_port_event(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         streams: &mut Streams,
         process: Process,
         event: PortEvent,
@@ -376,7 +370,7 @@ impl<M: StateMachine> Ports<'_, M> {
     /// Passes the answer of a node to its port, if the port has asked.
     pub(super) fn on_port_answer(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         process: Process,
         token: RequestToken,
         answer: &Answer,
@@ -398,7 +392,7 @@ impl<M: StateMachine> Ports<'_, M> {
 
     fn send_to_client(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         streams: &mut Streams,
         pipe: &mut Pipe,
         bytes: Bytes,

@@ -5,17 +5,16 @@
 
 use crate::clients::pipes::{CLIENTS, CLUSTER, carry, listener_at};
 use crate::clients::ports::{GREEDY, Ports};
-use crate::clients::remote_app::RemoteApp;
 use crate::clients::streams::Streams;
 use crate::cluster::Cluster;
 use crate::describe::{describe_call, describe_delivery};
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent};
 use crate::engine::network::{End, Process};
+use crate::erased::RemoteApp;
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
 use crate::stall::Stall;
 use bytes::Bytes;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_typed::internal::{Caller, Delivery, Done, Limits, Wish, reply_in, unavailable};
 use driftless_typed::{CallError, RequestId};
@@ -30,8 +29,8 @@ const SUBSCRIPTIONS_MAX: usize = 3;
 const EVENT_LATE_US: u64 = 20_000_000;
 
 /// The clients of one group, and its ports.
-pub(super) struct RemoteClients<'a, M: StateMachine> {
-    pub(super) ports: Ports<'a, M>,
+pub(super) struct RemoteClients<'a> {
+    pub(super) ports: Ports<'a>,
     clients: Vec<RemoteClient>,
     /// The IDs that any client may use.
     ids: Vec<RequestId>,
@@ -63,12 +62,7 @@ struct RemoteClient {
 }
 
 impl RemoteClient {
-    fn new(
-        cluster: &Cluster<'_, impl StateMachine>,
-        streams: &Streams,
-        group: GroupId,
-        index: usize,
-    ) -> Self {
+    fn new(cluster: &Cluster<'_>, streams: &Streams, group: GroupId, index: usize) -> Self {
         let caller = if cluster.has_hosts() {
             streams.caller(index, group)
         } else if cluster.phase >= Phase::Converging {
@@ -101,14 +95,14 @@ impl RemoteClient {
     }
 }
 
-impl<'a, M: StateMachine> RemoteClients<'a, M> {
+impl<'a> RemoteClients<'a> {
     /// Creates the clients, and schedules their first calls.
     pub(super) fn new(
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         streams: &Streams,
         group: GroupId,
         seed: u64,
-        app: Box<dyn RemoteApp<M> + 'a>,
+        app: Box<dyn RemoteApp + 'a>,
     ) -> Self {
         let mut random = Random::new(seed ^ 0x7265_6d6f_7465);
         let mut tight_or = |tight, usual| if random.chance(1, 4) { tight } else { usual };
@@ -144,9 +138,9 @@ impl<'a, M: StateMachine> RemoteClients<'a, M> {
     }
 }
 
-impl<M: StateMachine> RemoteClients<'_, M> {
+impl RemoteClients<'_> {
     /// Whether each client has ended its last call, and has all events.
-    pub(super) fn are_done(&self, cluster: &Cluster<'_, M>) -> bool {
+    pub(super) fn are_done(&self, cluster: &Cluster<'_>) -> bool {
         if cluster.doomed_groups.contains(&self.ports.group) {
             return self.clients.iter().all(|client| client.calls.is_empty());
         }
@@ -155,7 +149,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
 
     pub(super) fn on_remote_event(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         streams: &mut Streams,
         event: RemoteEvent,
     ) -> Result<(), Breach> {
@@ -215,7 +209,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
     /// Restarts a client after the faults. If its last calls are open, they time out, and the new client repeats them.
     fn give_new_addresses(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         streams: &mut Streams,
         index: usize,
     ) -> Result<(), Breach> {
@@ -234,7 +228,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
     }
 
     /// Replaces a client that has no calls. The new client gets the current addresses, and resumes the subscriptions.
-    fn restart(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+    fn restart(&mut self, cluster: &mut Cluster<'_>, streams: &mut Streams, index: usize) {
         self.hang_up(cluster, streams, index);
         let new = RemoteClient::new(cluster, streams, self.ports.group, index);
         let client = &mut self.clients[index];
@@ -244,7 +238,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
     }
 
     /// Ends the subscriptions of a client, because its group is deleted or must become idle.
-    fn unsubscribe(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+    fn unsubscribe(&mut self, cluster: &mut Cluster<'_>, streams: &mut Streams, index: usize) {
         let client = &mut self.clients[index];
         if client.waits.is_empty() {
             return;
@@ -259,7 +253,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         }
     }
 
-    fn begin_calls(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+    fn begin_calls(&mut self, cluster: &mut Cluster<'_>, streams: &mut Streams, index: usize) {
         if cluster.doomed_groups.contains(&self.ports.group) {
             return;
         }
@@ -320,7 +314,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
     }
 
     /// Opens and closes connections as the caller wants, and sends its bytes.
-    fn carry_output(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+    fn carry_output(&mut self, cluster: &mut Cluster<'_>, streams: &mut Streams, index: usize) {
         let client = &self.clients[index];
         let wanted = client.caller.connection().map(|(number, to)| (number, to.to_owned()));
         if wanted.as_ref().map(|it| it.0) != client.connection.map(|it| it.0) {
@@ -347,14 +341,14 @@ impl<M: StateMachine> RemoteClients<'_, M> {
         }
     }
 
-    fn hang_up(&mut self, cluster: &mut Cluster<'_, M>, streams: &mut Streams, index: usize) {
+    fn hang_up(&mut self, cluster: &mut Cluster<'_>, streams: &mut Streams, index: usize) {
         self.send_to_port(cluster, streams, index, Bytes::new());
         self.clients[index].connection = None;
     }
 
     fn send_to_port(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
+        cluster: &mut Cluster<'_>,
         streams: &mut Streams,
         index: usize,
         bytes: Bytes,
@@ -371,7 +365,7 @@ impl<M: StateMachine> RemoteClients<'_, M> {
     }
 }
 
-impl<M: StateMachine> RemoteClients<'_, M> {
+impl RemoteClients<'_> {
     /// The first step with an event that has not reached a subscription of a client.
     fn first_missing(&self, client: &RemoteClient) -> Option<u64> {
         let mut first = None;

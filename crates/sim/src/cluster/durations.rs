@@ -2,14 +2,13 @@
 
 use crate::cluster::Cluster;
 use crate::plan::impairment::ImpairmentKind;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
 /// In an outage, a slow state machine works for this time between two delays. If each batch were slow, timers alone
 /// could be more than it can apply.
 const UNBLOCKED_US: u64 = 20_000;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// The time that the disk takes for a batch.
     pub(crate) fn disk_us(&mut self, id: NodeId) -> u64 {
         let usual_us = match self.random.below(10) {

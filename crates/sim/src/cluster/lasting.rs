@@ -9,7 +9,6 @@ use crate::property::Check;
 use crate::stall::Stall;
 use driftless_host::internal::host_of;
 use driftless_node::Node;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -82,7 +81,7 @@ impl fmt::Display for LastingFaults {
     }
 }
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// Whether `id` is dead, or knows that its disk is full. A compaction can end the latter at any time.
     pub(crate) fn cannot_lead(&self, id: NodeId) -> bool {
         let member = &self.members[&id];

@@ -16,11 +16,10 @@ use crate::report::Situation;
 use bytes::{Bytes, BytesMut};
 use driftless_node::codec::PeerFrame;
 use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Message, NodeId};
 use driftless_node::{Frame, LinkId};
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// The travel time of a frame between two members.
     fn travel_us(&mut self, [one, other]: [NodeId; 2]) -> u64 {
         let jitter_us = self.random.below(self.plan.latency_jitter_us + 1);
@@ -112,7 +111,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     fn accepting_process(&self, call: Call) -> Option<Process> {
         let from = call.from.member;
         let running = self.members[&from].running.as_ref()?;
-        let answers = |member: &SimMember<M>| {
+        let answers = |member: &SimMember| {
             let cut = self.network.is_cut(from, member.id) || self.network.is_cut(member.id, from);
             member.process().filter(|_| !cut && member.id != from)
         };

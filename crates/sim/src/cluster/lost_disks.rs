@@ -4,21 +4,19 @@ use crate::cluster::Cluster;
 use crate::cluster::disk::SimDisk;
 use crate::cluster::member::{DiskCopy, DiskDamage, Lost, SimMember};
 use crate::engine::event::OperatorEvent;
+use crate::erased::Workloads;
 use crate::observer::EventKind;
 use crate::plan::Sabotage;
 use crate::report::Situation;
-use crate::workload::Workload;
-use crate::workloads::Workloads;
 use driftless_node::StartMode;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// Number of members whose disk was lost or damaged and that have not recovered their role
     /// yet.
     pub(crate) fn lost_disk_count(&self) -> usize {
         let membership = self.invariants.membership(&self.initial);
-        let is_whole = |member: &SimMember<M>, lost: Lost| {
+        let is_whole = |member: &SimMember, lost: Lost| {
             // An old copy of a re-admitted disk has the same incarnation.
             let is_back = member.incarnation != lost.incarnation
                 && membership.readmitted.get(&member.id) == Some(&member.incarnation);
@@ -29,7 +27,7 @@ impl<M: StateMachine> Cluster<'_, M> {
             let votes = voters.contains(id) && knows;
             !membership.contains(*id) || is_back && (votes || !lost.was_voter)
         };
-        let is_lost = |member: &&SimMember<M>| {
+        let is_lost = |member: &&SimMember| {
             let is_unrecovered = member.lost.is_some_and(|lost| !is_whole(member, lost));
             !member.is_removed && (is_unrecovered || member.damage != DiskDamage::None)
         };
@@ -47,7 +45,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// A disk is unusable: its member soon gets an empty disk. The process has ended.
     pub(crate) fn replace_damaged_disk(
         &mut self,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        workloads: &mut Workloads<'_>,
         id: NodeId,
         why: &str,
     ) {
@@ -57,11 +55,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 
     /// Replaces the disk with an empty disk; the process has ended.
-    pub(crate) fn replace_disk(
-        &mut self,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
-        id: NodeId,
-    ) {
+    pub(crate) fn replace_disk(&mut self, workloads: &mut Workloads<'_>, id: NodeId) {
         self.mark_lost(id);
         self.wipe(workloads, id, StartMode::ReplaceDisk);
         let addresses = self.addresses();
@@ -76,7 +70,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// Wipes the disk; the process has ended.
     pub(crate) fn wipe(
         &mut self,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        workloads: &mut Workloads<'_>,
         id: NodeId,
         start_mode: StartMode,
     ) {
@@ -108,11 +102,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 
     /// Replaces the disk with the copy; the process has ended.
-    pub(crate) fn restore_copy(
-        &mut self,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
-        id: NodeId,
-    ) {
+    pub(crate) fn restore_copy(&mut self, workloads: &mut Workloads<'_>, id: NodeId) {
         let member = self.members.get_mut(&id).expect("a member of this world");
         assert!(member.running.is_none(), "the disk of a running process must not be replaced");
         let Some(copy) = member.copy.take() else { return };

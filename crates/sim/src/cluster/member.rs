@@ -9,12 +9,11 @@ use crate::plan::{Plan, Sabotage};
 use crate::random::Random;
 use driftless_node::StartMode;
 use driftless_node::log::KnownPeer;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{LogTerms, Membership, Moment, NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A member of the cluster's main group: a single member, or a host.
-pub(crate) struct SimMember<M: StateMachine> {
+pub(crate) struct SimMember {
     pub(crate) id: NodeId,
     pub(crate) disk: SimDisk,
     pub(crate) incarnation: u64,
@@ -57,7 +56,7 @@ pub(crate) struct SimMember<M: StateMachine> {
     /// It has stopped because it was removed from the cluster. It does not restart.
     pub(crate) is_removed: bool,
     pub(super) runs: u64,
-    pub(crate) running: Option<Running<M>>,
+    pub(crate) running: Option<Running>,
 }
 
 /// The damage that a disk may have.
@@ -97,7 +96,7 @@ pub(crate) struct DiskCopy {
     pub(crate) damage: DiskDamage,
 }
 
-impl<M: StateMachine> SimMember<M> {
+impl SimMember {
     /// Whether its disk may have lost any data.
     pub(crate) fn is_damaged(&self) -> bool {
         self.damage == DiskDamage::Disk

@@ -48,13 +48,12 @@ use crate::property::Breach;
 use crate::random::Random;
 use crate::report::{HostSituation, RunReport, Situation};
 use bytes::Bytes;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Membership, NodeId, Role};
 use driftless_node::{RequestToken, StartMode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state that clients, operator, faults and checks act on.
-pub(crate) struct Cluster<'a, M: StateMachine> {
+pub(crate) struct Cluster<'a> {
     pub(crate) plan: Plan,
     /// Set if the members are hosts.
     pub(crate) host_settings: Option<HostSettings>,
@@ -69,7 +68,7 @@ pub(crate) struct Cluster<'a, M: StateMachine> {
     pub(crate) phase: Phase,
     pub(crate) faults_ended_at: WorldTime,
     pub(crate) random: Random,
-    pub(crate) members: BTreeMap<NodeId, SimMember<M>>,
+    pub(crate) members: BTreeMap<NodeId, SimMember>,
     /// The membership with which the cluster was bootstrapped.
     pub(crate) initial: Membership,
     /// The newest committed membership.
@@ -118,7 +117,7 @@ pub(crate) enum JobOutcome<T> {
     Done(T),
 }
 
-impl<'a, M: StateMachine> Cluster<'a, M> {
+impl<'a> Cluster<'a> {
     /// The initial members of `scenario`, before their processes start.
     pub(crate) fn new(scenario: Scenario, mut random: Random) -> Self {
         let Scenario { plan, distance, impairments, host_settings, outage } = scenario;
@@ -174,7 +173,7 @@ impl<'a, M: StateMachine> Cluster<'a, M> {
     }
 }
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(crate) fn has_hosts(&self) -> bool {
         self.host_settings.is_some()
     }
@@ -247,28 +246,28 @@ impl<M: StateMachine> Cluster<'_, M> {
         self.trace.narrator.is_some()
     }
 
-    pub(crate) fn member(&mut self, id: NodeId) -> &mut SimMember<M> {
+    pub(crate) fn member(&mut self, id: NodeId) -> &mut SimMember {
         self.members.get_mut(&id).expect("a member of this world")
     }
 
     /// The current process of a member that is known to run.
-    pub(crate) fn running(&mut self, process: Process) -> &mut Running<M> {
+    pub(crate) fn running(&mut self, process: Process) -> &mut Running {
         let member = self.members.get_mut(&process.member).expect("a member of this world");
         member.running.as_mut().expect("the process is running")
     }
 
     /// A running process that is known to be a single member.
-    pub(crate) fn single(&mut self, process: Process) -> &mut SingleMember<M> {
+    pub(crate) fn single(&mut self, process: Process) -> &mut SingleMember {
         self.running(process).as_single_mut().expect("the process is a single member")
     }
 
     /// A running process that is known to be a host.
-    pub(crate) fn host(&mut self, process: Process) -> &mut SimHost<M> {
+    pub(crate) fn host(&mut self, process: Process) -> &mut SimHost {
         self.running(process).as_host_mut().expect("the process is a host")
     }
 
     /// The hosts that run.
-    pub(crate) fn hosts(&self) -> impl Iterator<Item = (Process, &SimHost<M>)> {
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = (Process, &SimHost)> {
         let processes = self.members.values().filter_map(|member| member.running.as_ref());
         processes.filter_map(|running| Some((running.process, running.as_host()?)))
     }

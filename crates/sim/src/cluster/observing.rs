@@ -9,10 +9,9 @@ use crate::engine::network::{ConnectionId, End, Process};
 use crate::observer::{EventKind, MemberView, Observation, StepInput};
 use crate::plan::{Fault, Target};
 use bytes::Bytes;
-use driftless_node::machine::StateMachine;
 use driftless_node::{Action, LogJob};
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// Reports something to the observer, if the run is observed.
     pub(crate) fn observe(&mut self, what: Observation<'_>) {
         if let Some(observing) = &mut self.observing {
@@ -134,7 +133,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 }
 
-impl<M: StateMachine> SimMember<M> {
+impl SimMember {
     fn view(&self) -> MemberView<'_> {
         let running = self.running.as_ref();
         MemberView {

@@ -4,16 +4,14 @@ use crate::cluster::Cluster;
 use crate::cluster::running::Suspended;
 use crate::engine::event::{Input, SimEvent, ToProcess};
 use crate::engine::network::Process;
+use crate::erased::Workloads;
 use crate::observer::EventKind;
 use crate::plan::Sabotage;
 use crate::report::Situation;
-use crate::workload::Workload;
-use crate::workloads::Workloads;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{NodeId, Role};
 use std::collections::VecDeque;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// Returns an event if its process can handle it now. Events for an earlier process are dropped, and
     /// events for a paused process or a stalled disk wait.
     pub(crate) fn admit(&mut self, process: Process, what: ToProcess) -> Option<ToProcess> {
@@ -113,7 +111,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// Ends the process of `id` now, and returns it.
     pub(crate) fn kill(
         &mut self,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        workloads: &mut Workloads<'_>,
         id: NodeId,
         loses_power: bool,
     ) -> Option<Process> {

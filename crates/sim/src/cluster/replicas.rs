@@ -5,13 +5,14 @@ use crate::cluster::Cluster;
 use crate::cluster::running::{Program, Running};
 use crate::engine::clock::WorldTime;
 use crate::engine::network::{Process, Replica};
+use crate::erased::{AnyMachine, AnyReader};
 use crate::invariants::InvariantChecker;
 use crate::property::Breach;
 use driftless_node::Node;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Role};
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(crate) fn main_replica(&self, process: Process) -> Replica {
         Replica { process, group: self.main_group() }
     }
@@ -68,7 +69,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 
     /// The reader of a running replica's state machine.
-    pub(crate) fn reader(&self, replica: Replica) -> M::Reader {
+    pub(crate) fn reader(&self, replica: Replica) -> AnyReader {
         match &self.process_of(replica).expect("the replica is running").program {
             Program::Single(single) => single.machine.reader(),
             Program::Host(host) => host.members[&replica.group].machine.lock().machine.reader(),
@@ -79,7 +80,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     pub(crate) fn with_machine<T>(
         &mut self,
         replica: Replica,
-        work: impl FnOnce(&mut M) -> T,
+        work: impl FnOnce(&mut AnyMachine) -> T,
     ) -> T {
         match &mut self.running(replica.process).program {
             Program::Single(single) => work(&mut single.machine),
@@ -129,7 +130,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         }
     }
 
-    fn process_of(&self, replica: Replica) -> Option<&Running<M>> {
+    fn process_of(&self, replica: Replica) -> Option<&Running> {
         let running = self.members[&replica.process.member].running.as_ref()?;
         (running.process == replica.process).then_some(running)
     }

@@ -6,15 +6,14 @@ use crate::engine::clock::WorldTime;
 use crate::engine::event::ToProcess;
 use crate::engine::network::{ConnectionId, PeerAddress, Process};
 use driftless_host::internal::DIRECTORY;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{LinkId, Node};
 use std::collections::{BTreeMap, VecDeque};
 
 /// A process of a member.
-pub(crate) struct Running<M: StateMachine> {
+pub(crate) struct Running {
     pub(crate) process: Process,
-    pub(crate) program: Program<M>,
+    pub(crate) program: Program,
     pub(crate) paused: bool,
     /// Clock and timer at the time of the suspend, if the machine is suspended.
     pub(crate) suspended: Option<Suspended>,
@@ -31,9 +30,9 @@ pub(crate) struct Running<M: StateMachine> {
 }
 
 /// The code that a process runs. All processes of a cluster run the same kind.
-pub(crate) enum Program<M: StateMachine> {
-    Single(Box<SingleMember<M>>),
-    Host(Box<SimHost<M>>),
+pub(crate) enum Program {
+    Single(Box<SingleMember>),
+    Host(Box<SimHost>),
 }
 
 /// Clock and timer of a suspended machine.
@@ -54,8 +53,8 @@ pub(crate) struct DialTarget {
     pub(crate) number: u64,
 }
 
-impl<M: StateMachine> Running<M> {
-    pub(super) fn new(process: Process, program: Program<M>, now: WorldTime) -> Self {
+impl Running {
+    pub(super) fn new(process: Process, program: Program, now: WorldTime) -> Self {
         Self {
             process,
             program,
@@ -113,28 +112,28 @@ impl<M: StateMachine> Running<M> {
         }
     }
 
-    pub(crate) fn as_single(&self) -> Option<&SingleMember<M>> {
+    pub(crate) fn as_single(&self) -> Option<&SingleMember> {
         match &self.program {
             Program::Single(single) => Some(single),
             Program::Host(_) => None,
         }
     }
 
-    pub(crate) fn as_single_mut(&mut self) -> Option<&mut SingleMember<M>> {
+    pub(crate) fn as_single_mut(&mut self) -> Option<&mut SingleMember> {
         match &mut self.program {
             Program::Single(single) => Some(single),
             Program::Host(_) => None,
         }
     }
 
-    pub(crate) fn as_host(&self) -> Option<&SimHost<M>> {
+    pub(crate) fn as_host(&self) -> Option<&SimHost> {
         match &self.program {
             Program::Single(_) => None,
             Program::Host(host) => Some(host),
         }
     }
 
-    pub(crate) fn as_host_mut(&mut self) -> Option<&mut SimHost<M>> {
+    pub(crate) fn as_host_mut(&mut self) -> Option<&mut SimHost> {
         match &mut self.program {
             Program::Single(_) => None,
             Program::Host(host) => Some(host),

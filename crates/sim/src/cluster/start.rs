@@ -6,16 +6,14 @@ use crate::cluster::running::Running;
 use crate::engine::event::FaultEnd;
 use crate::engine::event_text::describe_start;
 use crate::engine::network::Process;
+use crate::erased::Workloads;
 use crate::observer::EventKind;
 use crate::plan::{Plan, Sabotage, zone};
 use crate::property::{Breach, Property};
 use crate::random::Random;
 use crate::report::Situation;
-use crate::workload::Workload;
-use crate::workloads::Workloads;
 use driftless_node::internal::MemberOptions;
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, Owner, Recovered};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Config, LogTerms, Membership, NodeId, Promotion};
 use driftless_node::{StartError, StartMode};
 use std::io;
@@ -53,11 +51,11 @@ impl From<Breach> for StartFailure {
     }
 }
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// Starts a process of `id` from its disk. Returns `None` if a fault prevents the start.
     pub(crate) fn start_process(
         &mut self,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        workloads: &mut Workloads<'_>,
         id: NodeId,
         do_addresses_change: bool,
     ) -> Result<Option<Process>, Breach> {
@@ -220,7 +218,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     /// A start may fail without power or disk space; any other error is a bug.
     fn on_start_failure(
         &mut self,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        workloads: &mut Workloads<'_>,
         id: NodeId,
         error: &OpenError,
         sync_failed: bool,

@@ -8,11 +8,10 @@ use crate::property::{Breach, Check, ensure};
 use crate::report::{HostSituation, Situation};
 use driftless_node::codec::frame::HelloRefusal;
 use driftless_node::log::Record;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId, Position, Raft, Role, Term, Ticket};
 use driftless_node::{LogDone, LogJob, Report, StartMode};
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// Returns whether to complete the batch now. Usually a batch is a single event; sometimes the flush is
     /// delayed, so that several events are combined.
     pub(crate) fn flushes_at_once(&mut self, process: Process) -> bool {
@@ -272,11 +271,7 @@ impl<M: StateMachine> Cluster<'_, M> {
 
 /// A member with a replaced disk must not vote before its own log contains a membership that
 /// names it as a voter with this disk.
-fn check_new_disk_vote<M: StateMachine>(
-    member: &SimMember<M>,
-    raft: &Raft,
-    votes: bool,
-) -> Result<(), Breach> {
+fn check_new_disk_vote(member: &SimMember, raft: &Raft, votes: bool) -> Result<(), Breach> {
     let (id, incarnation, log_terms) = (member.id, member.incarnation, raft.log_terms());
     let named = |membership: &Membership| {
         membership.is_voter(id) && membership.readmitted.get(&id) == Some(&incarnation)

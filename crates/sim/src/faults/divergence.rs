@@ -2,24 +2,24 @@
 
 use crate::cluster::Cluster;
 use crate::engine::event::{FaultEvent, Phase};
+use crate::erased::AnyMachine;
 use crate::random::Random;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
 /// Changes a state machine behind its member's back.
-pub(crate) type Spoil<'a, M> = Box<dyn FnMut(&mut M, u64) + 'a>;
+pub(crate) type Spoil<'a> = Box<dyn FnMut(&mut AnyMachine, u64) + 'a>;
 
 /// The faults of a simulation in which members compare their states.
-pub(super) struct Divergence<'a, M> {
-    spoil: Spoil<'a, M>,
+pub(super) struct Divergence<'a> {
+    spoil: Spoil<'a>,
     random: Random,
     /// The number of faults so far.
     planted: u64,
 }
 
-impl<'a, M: StateMachine> Divergence<'a, M> {
+impl<'a> Divergence<'a> {
     /// Lets the members compare their states, and schedules the first fault.
-    pub(super) fn new(cluster: &mut Cluster<'_, M>, spoil: Spoil<'a, M>) -> Self {
+    pub(super) fn new(cluster: &mut Cluster<'_>, spoil: Spoil<'a>) -> Self {
         cluster.comparison_interval_us = Some(8 * cluster.plan.election_timeout_us);
         let random = Random::new(cluster.plan.seed ^ 0x6469_7665_7267);
         let mut divergence = Self { spoil, random, planted: 0 };
@@ -27,14 +27,14 @@ impl<'a, M: StateMachine> Divergence<'a, M> {
         divergence
     }
 
-    fn schedule(&mut self, cluster: &mut Cluster<'_, M>) {
+    fn schedule(&mut self, cluster: &mut Cluster<'_>) {
         // Some simulations have no such fault, and their members must not report any.
         let delay_us = self.random.below(cluster.plan.active_us * 5 / 4);
         cluster.after(delay_us, FaultEvent::Diverge);
     }
 
     /// Changes the state of a random member.
-    pub(super) fn diverge(&mut self, cluster: &mut Cluster<'_, M>) {
+    pub(super) fn diverge(&mut self, cluster: &mut Cluster<'_>) {
         if cluster.phase != Phase::Faults {
             return;
         }

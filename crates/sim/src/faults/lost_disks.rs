@@ -8,17 +8,12 @@ use crate::observer::EventKind;
 use crate::operator::tolerates_loss;
 use crate::report::Situation;
 use crate::system::System;
-use crate::workload::Workload;
 use driftless_node::StartMode;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId, NodeSet};
 
 /// Whether `id` may lose its disk: in every membership that counts, a quorum keeps its
 /// disks, and another member holds all committed entries.
-pub(crate) fn may_lose_disk<M: StateMachine>(
-    system: &System<'_, M, impl Workload<M>>,
-    id: NodeId,
-) -> bool {
+pub(crate) fn may_lose_disk(system: &System<'_>, id: NodeId) -> bool {
     matches!(system.cluster.phase, Phase::Faults | Phase::Outage)
         && !system.cluster.members[&id].is_removed
         && system.cluster.lost_disk_count() == 0
@@ -27,9 +22,7 @@ pub(crate) fn may_lose_disk<M: StateMachine>(
 
 /// Whether every membership that is or may become committed tolerates the loss of one
 /// member.
-pub(super) fn tolerates_one_loss<M: StateMachine>(
-    system: &System<'_, M, impl Workload<M>>,
-) -> bool {
+pub(super) fn tolerates_one_loss(system: &System<'_>) -> bool {
     let survives = |membership: Membership| {
         let Membership { voters, outgoing, witnesses, .. } = &membership;
         let survives =
@@ -44,7 +37,7 @@ pub(super) fn tolerates_one_loss<M: StateMachine>(
 
 /// The operator gives each group three voters if the plan loses disks. A second loss could hit a group that
 /// has not re-admitted its member yet, and a host that loses its disk while it joins is never added.
-fn hosted_groups_tolerate_loss(cluster: &Cluster<'_, impl StateMachine>) -> bool {
+fn hosted_groups_tolerate_loss(cluster: &Cluster<'_>) -> bool {
     cluster.plan.loses_disks
         && cluster.plan.members >= 3
         && cluster.members.values().all(|host| host.wiped.is_empty() && host.join.is_none())
@@ -52,14 +45,10 @@ fn hosted_groups_tolerate_loss(cluster: &Cluster<'_, impl StateMachine>) -> bool
 
 /// Wipes a disk. If the member is not started as a replacement, its peers must know it: a
 /// member that no peer knows counts as new and is accepted.
-pub(crate) fn lose_disk<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    id: NodeId,
-    is_replacement: bool,
-) {
+pub(crate) fn lose_disk(system: &mut System<'_>, id: NodeId, is_replacement: bool) {
     let member = &system.cluster.members[&id];
     let start_mode = member.start_mode;
-    let knows = |peer: &SimMember<M>| member.known_by.contains_key(&peer.id);
+    let knows = |peer: &SimMember| member.known_by.contains_key(&peer.id);
     let mut others =
         system.cluster.members.values().filter(|peer| peer.id != id && !peer.is_removed);
     if !may_lose_disk(system, id) || !is_replacement && !others.all(knows) {
@@ -80,10 +69,7 @@ pub(crate) fn lose_disk<M: StateMachine>(
 }
 
 /// Copies a disk, to restore the copy when its state is out of date.
-pub(super) fn schedule_old_disk<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    id: NodeId,
-) {
+pub(super) fn schedule_old_disk(system: &mut System<'_>, id: NodeId) {
     // A copy of a single-voter cluster would continue by itself. An empty disk is not
     // copied: a new disk gets its own incarnation.
     let member = &system.cluster.members[&id];
@@ -97,10 +83,7 @@ pub(super) fn schedule_old_disk<M: StateMachine>(
 }
 
 /// Restores the copy as soon as the peers can detect that it is old.
-pub(super) fn restore_old_disk<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    id: NodeId,
-) {
+pub(super) fn restore_old_disk(system: &mut System<'_>, id: NodeId) {
     if system.cluster.members[&id].copy.is_none() || system.cluster.phase != Phase::Faults {
         return;
     }
@@ -120,7 +103,7 @@ pub(super) fn restore_old_disk<M: StateMachine>(
 
 /// Whether every other member would detect the old copy, because it has recorded a later start
 /// of the disk.
-fn copy_is_known_to_be_old(cluster: &Cluster<'_, impl StateMachine>, id: NodeId) -> bool {
+fn copy_is_known_to_be_old(cluster: &Cluster<'_>, id: NodeId) -> bool {
     let member = &cluster.members[&id];
     let Some(copy) = &member.copy else { return false };
     let knows = |peer: &NodeId| {

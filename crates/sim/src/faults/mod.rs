@@ -6,12 +6,14 @@ pub(crate) mod processes;
 mod rot;
 mod witnesses;
 
+pub(crate) use divergence::Spoil;
+
 use crate::cluster::Cluster;
 use crate::cluster::lasting::LastingFaults;
 use crate::cluster::member::{DiskDamage, Join};
 use crate::engine::event::{FaultEnd, FaultEvent, Phase};
 use crate::engine::network::Process;
-use crate::faults::divergence::{Divergence, Spoil};
+use crate::faults::divergence::Divergence;
 use crate::faults::lost_disks::{lose_disk, may_lose_disk, restore_old_disk, schedule_old_disk};
 use crate::faults::processes::{
     clock_changed, crash, fail_machine, pause, set_clock_rate, suspend,
@@ -23,34 +25,32 @@ use crate::plan::{Fault, Impairment, ImpairmentKind, Target};
 use crate::property::Breach;
 use crate::report::Situation;
 use crate::system::System;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
 /// The faults that have a state between their events.
-pub(crate) struct Faults<'a, M> {
-    divergence: Option<Divergence<'a, M>>,
+pub(crate) struct Faults<'a> {
+    divergence: Option<Divergence<'a>>,
     single_loss: SingleLoss,
 }
 
-impl<'a, M: StateMachine> Faults<'a, M> {
+impl<'a> Faults<'a> {
     pub(crate) fn new() -> Self {
         Self { divergence: None, single_loss: SingleLoss::default() }
     }
 
     /// Lets the members compare their states, and changes the state of a member now and then.
-    pub(crate) fn add_divergence(&mut self, cluster: &mut Cluster<'_, M>, spoil: Spoil<'a, M>) {
+    pub(crate) fn add_divergence(&mut self, cluster: &mut Cluster<'_>, spoil: Spoil<'a>) {
         self.divergence = Some(Divergence::new(cluster, spoil));
     }
 
     /// Records the progress that the cluster has made in the last event.
-    pub(crate) fn after_event(&mut self, cluster: &Cluster<'_, M>) {
+    pub(crate) fn after_event(&mut self, cluster: &Cluster<'_>) {
         self.single_loss.record_progress(cluster);
     }
 
     pub(crate) fn on_event(
         &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
+        system: &mut System<'_>,
         event: FaultEvent,
     ) -> Result<(), Breach> {
         match event {
@@ -71,11 +71,7 @@ impl<'a, M: StateMachine> Faults<'a, M> {
     }
 
     /// Executes a planned fault.
-    fn inject(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-        fault: Fault,
-    ) -> Result<(), Breach> {
+    fn inject(&mut self, system: &mut System<'_>, fault: Fault) -> Result<(), Breach> {
         let cluster = &mut system.cluster;
         if cluster.phase != Phase::Faults {
             return Ok(());
@@ -236,11 +232,7 @@ impl<'a, M: StateMachine> Faults<'a, M> {
         Ok(())
     }
 
-    fn inject_join_fault(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-        id: NodeId,
-    ) -> Result<(), Breach> {
+    fn inject_join_fault(&mut self, system: &mut System<'_>, id: NodeId) -> Result<(), Breach> {
         let cluster = &mut system.cluster;
         let Some(at) = cluster.current_members().position(|member| member == id) else {
             return Ok(());
@@ -261,11 +253,7 @@ impl<'a, M: StateMachine> Faults<'a, M> {
         self.inject(system, fault)
     }
 
-    fn end_fault(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-        end: FaultEnd,
-    ) -> Result<(), Breach> {
+    fn end_fault(&mut self, system: &mut System<'_>, end: FaultEnd) -> Result<(), Breach> {
         let cluster = &mut system.cluster;
         match end {
             FaultEnd::Start(id) | FaultEnd::Resume(Process { member: id, .. })
@@ -308,7 +296,7 @@ impl<'a, M: StateMachine> Faults<'a, M> {
 }
 
 /// Schedules the faults of the plan, and their end.
-pub(crate) fn schedule_plan(cluster: &mut Cluster<'_, impl StateMachine>) {
+pub(crate) fn schedule_plan(cluster: &mut Cluster<'_>) {
     for (number, planned) in cluster.plan.faults.clone().into_iter().enumerate() {
         cluster.after(planned.at_us, FaultEvent::Planned(number));
     }
@@ -324,9 +312,7 @@ pub(crate) fn schedule_plan(cluster: &mut Cluster<'_, impl StateMachine>) {
 }
 
 /// Ends all faults: everything works again, and stopped members restart.
-fn end_all_faults<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-) -> Result<(), Breach> {
+fn end_all_faults(system: &mut System<'_>) -> Result<(), Breach> {
     system.cluster.announce(EventKind::Repair, || "all faults have ended".into());
     system.cluster.phase = Phase::NoFaults;
     system.cluster.faults_ended_at = system.cluster.now;
@@ -364,12 +350,7 @@ fn end_all_faults<M: StateMachine>(
     Ok(())
 }
 
-pub(crate) fn fill_disk(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    id: NodeId,
-    for_us: u64,
-    spare_bytes: u64,
-) {
+pub(crate) fn fill_disk(cluster: &mut Cluster<'_>, id: NodeId, for_us: u64, spare_bytes: u64) {
     let member = cluster.member(id);
     member.disk_is_full = true;
     let disk = &member.disk.memory;

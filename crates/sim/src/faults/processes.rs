@@ -6,16 +6,9 @@ use crate::cluster::running::Suspended;
 use crate::engine::event::FaultEnd;
 use crate::report::Situation;
 use crate::system::System;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
-pub(crate) fn crash<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    id: NodeId,
-    loses_power: bool,
-    for_us: u64,
-) {
+pub(crate) fn crash(system: &mut System<'_>, id: NodeId, loses_power: bool, for_us: u64) {
     if system.cluster.members[&id].running.is_none() {
         return;
     }
@@ -33,11 +26,7 @@ pub(crate) fn crash<M: StateMachine>(
 }
 
 /// A state machine fails. That ends a single member. On a host it hits the group with the most commands.
-pub(super) fn fail_machine<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    id: NodeId,
-    for_us: u64,
-) {
+pub(super) fn fail_machine(system: &mut System<'_>, id: NodeId, for_us: u64) {
     let Some(running) = system.cluster.members.get(&id).and_then(|member| member.running.as_ref())
     else {
         return;
@@ -49,7 +38,7 @@ pub(super) fn fail_machine<M: StateMachine>(
     }
 }
 
-pub(super) fn pause(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId, for_us: u64) {
+pub(super) fn pause(cluster: &mut Cluster<'_>, id: NodeId, for_us: u64) {
     let Some(running) = &mut cluster.member(id).running else { return };
     running.paused = true;
     let process = running.process;
@@ -62,7 +51,7 @@ pub(super) fn pause(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId, fo
 
 /// Suspends the machine of `id`: frames to it wait at their senders, and some senders
 /// close the connection.
-pub(super) fn suspend(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId, for_us: u64) {
+pub(super) fn suspend(cluster: &mut Cluster<'_>, id: NodeId, for_us: u64) {
     let now = cluster.now;
     let member = cluster.member(id);
     let clock = member.clock.at(now);
@@ -81,17 +70,13 @@ pub(super) fn suspend(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId, 
     cluster.after(for_us, FaultEnd::Resume(process));
 }
 
-pub(super) fn set_clock_rate(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    id: NodeId,
-    rate_ppm: u64,
-) {
+pub(super) fn set_clock_rate(cluster: &mut Cluster<'_>, id: NodeId, rate_ppm: u64) {
     let now = cluster.now;
     cluster.member(id).clock.set_rate(now, rate_ppm);
     clock_changed(cluster, id);
 }
 
-pub(super) fn clock_changed(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId) {
+pub(super) fn clock_changed(cluster: &mut Cluster<'_>, id: NodeId) {
     if let Some(process) = cluster.members[&id].process() {
         cluster.reschedule_wake(process);
     }

@@ -9,17 +9,11 @@ use crate::faults::processes::crash;
 use crate::random::Random;
 use crate::report::Situation;
 use crate::system::System;
-use crate::workload::Workload;
 use driftless_node::codec::{Entry, EntryKind};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, NodeId};
 
 /// Corrupts a byte that is in use. Usually the member restarts soon and checks its disk.
-pub(super) fn rot<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    id: NodeId,
-    pick: u64,
-) {
+pub(super) fn rot(system: &mut System<'_>, id: NodeId, pick: u64) {
     if !may_lose_disk(system, id) {
         return system.cluster.log(|| format!("member {id} is needed for a quorum"));
     }
@@ -46,10 +40,7 @@ pub(super) fn rot<M: StateMachine>(
 }
 
 /// Corrupts some committed entries, each on one disk; all members restart.
-pub(super) fn rot_entries<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    pick: u64,
-) {
+pub(super) fn rot_entries(system: &mut System<'_>, pick: u64) {
     if system.cluster.has_hosts() {
         // Damage to a shared log can cost a host its whole disk, so only one disk is damaged.
         return rot(system, NodeId(1 + pick % system.cluster.plan.members), pick);
@@ -91,7 +82,7 @@ pub(super) fn rot_entries<M: StateMachine>(
     }
 }
 
-impl<M: StateMachine> SimMember<M> {
+impl SimMember {
     /// Every `every`th committed command in its log, beginning with number `turn`.
     fn entries_in_turn(&self, turn: usize, every: usize) -> Vec<Entry> {
         let Some(single) = self.running.as_ref().and_then(Running::as_single) else {

@@ -13,8 +13,6 @@ use crate::plan::witnesses::UP_TO_DATE_AFTER_US;
 use crate::property::{Check, ensure};
 use crate::report::Situation;
 use crate::system::System;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Membership, NodeId};
 use std::collections::BTreeMap;
 
@@ -52,12 +50,7 @@ struct LostMember {
 
 impl SingleLoss {
     /// `id` loses power, if all members of a cluster with a witness are up to date.
-    pub(super) fn begin<M: StateMachine>(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-        id: NodeId,
-        for_us: u64,
-    ) -> Check {
+    pub(super) fn begin(&mut self, system: &mut System<'_>, id: NodeId, for_us: u64) -> Check {
         if system.cluster.has_hosts() {
             // Simulated hosts have no witnesses, so there is nothing to watch.
             crash(system, id, true, for_us);
@@ -89,7 +82,7 @@ impl SingleLoss {
 
     /// Whether the data members have caught up, early enough for the leader to know it. Over a narrow link, that
     /// takes as long as the backlog needs.
-    fn have_all_caught_up(&self, cluster: &Cluster<'_, impl StateMachine>) -> bool {
+    fn have_all_caught_up(&self, cluster: &Cluster<'_>) -> bool {
         cluster.data_replicas(cluster.main_group()).iter().all(|replica| {
             let at = self.caught_up_at.get(&replica.process);
             at.is_some_and(|at| at + cluster.plan.election_timeout_us <= cluster.now)
@@ -102,7 +95,7 @@ impl SingleLoss {
     }
 
     /// Records when a member has caught up, and when the others commit the first entry after a loss.
-    pub(super) fn record_progress(&mut self, cluster: &Cluster<'_, impl StateMachine>) {
+    pub(super) fn record_progress(&mut self, cluster: &Cluster<'_>) {
         if cluster.witnesses.is_empty() {
             return;
         }
@@ -126,7 +119,7 @@ impl SingleLoss {
 
     /// A burst of commands can stall a follower on a narrow link. The leader may then continue with the witness
     /// (rule WI.2), so that follower must catch up again.
-    fn record_stalls(&mut self, cluster: &Cluster<'_, impl StateMachine>) {
+    fn record_stalls(&mut self, cluster: &Cluster<'_>) {
         let Some(leader) = cluster.leader_of(cluster.main_group()) else { return };
         let (raft, now) = (leader.raft(), cluster.now);
         let config = raft.config();
@@ -156,11 +149,7 @@ impl SingleLoss {
     }
 
     /// `id` is about to start. If it was the only lost member, the others must have continued.
-    pub(super) fn end(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        id: NodeId,
-    ) -> Check {
+    pub(super) fn end(&mut self, cluster: &mut Cluster<'_>, id: NodeId) -> Check {
         let Some(lost) = self.lost_member.take_if(|lost| lost.member == id) else {
             return Ok(());
         };
@@ -174,10 +163,7 @@ impl SingleLoss {
 }
 
 /// Whether the cluster has a witness and a leader, and all its members have run for a while.
-fn is_healthy_witness_group(
-    cluster: &Cluster<'_, impl StateMachine>,
-    membership: &Membership,
-) -> bool {
+fn is_healthy_witness_group(cluster: &Cluster<'_>, membership: &Membership) -> bool {
     let runs = |id: &NodeId| {
         let running = cluster.members.get(id).and_then(|member| member.running.as_ref());
         running.is_some_and(|running| {
@@ -190,10 +176,7 @@ fn is_healthy_witness_group(
         && cluster.leader().is_some()
 }
 
-fn check_all_data_members(
-    cluster: &Cluster<'_, impl StateMachine>,
-    membership: &Membership,
-) -> Check {
+fn check_all_data_members(cluster: &Cluster<'_>, membership: &Membership) -> Check {
     for id in membership.voters.iter().filter(|id| !membership.is_witness(**id)) {
         let log_terms = cluster.members[id].durable.log_terms();
         ensure!(
@@ -207,7 +190,7 @@ fn check_all_data_members(
     Ok(())
 }
 
-fn check_progress_without(cluster: &Cluster<'_, impl StateMachine>, lost: LostMember) -> Check {
+fn check_progress_without(cluster: &Cluster<'_>, lost: LostMember) -> Check {
     let LostMember { member, was_leader, blocked_since, progress_at, .. } = lost;
     let logs = cluster.members.values().map(|other| {
         let kind = if cluster.witnesses.contains(&other.id) { "witness" } else { "data member" };

@@ -10,9 +10,7 @@ use crate::operator::{AddressChange, ChangeReason, OperatorAction};
 use crate::plan::Target;
 use crate::random::Random;
 use crate::report::Situation;
-use crate::workload::Workload;
 use driftless_node::MemberChange;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 
@@ -21,10 +19,10 @@ const ANNOUNCE_INTERVAL_US: u64 = 300_000;
 
 impl Operator {
     /// Changes the address of a member.
-    pub(super) fn change_address<M: StateMachine>(
+    pub(super) fn change_address(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        clients: &mut Clients<'_, M, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        clients: &mut Clients<'_>,
         target: Target,
         random: &mut Random,
     ) {
@@ -64,11 +62,7 @@ impl Operator {
     /// Repeats the new address of a member until the cluster confirms that it is committed. The
     /// member list is not sufficient: for a member without an address in the log, it contains the
     /// address from the options of the member that returns the list.
-    pub(super) fn announce_address(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        id: NodeId,
-    ) {
+    pub(super) fn announce_address(&mut self, cluster: &mut Cluster<'_>, id: NodeId) {
         let Some(&how) = self.address_changes.get(&id) else { return };
         if !cluster.invariants.membership(&cluster.initial).contains(id) {
             self.address_changes.remove(&id);
@@ -109,11 +103,7 @@ impl Operator {
     }
 
     /// The new address of a member is committed. An announced move takes effect now.
-    pub(super) fn on_address_committed(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        address: PeerAddress,
-    ) {
+    pub(super) fn on_address_committed(&mut self, cluster: &mut Cluster<'_>, address: PeerAddress) {
         let id = address.member;
         // An earlier request may be answered late.
         let Some(&how) = self.address_changes.get(&id) else { return };
@@ -135,7 +125,7 @@ impl Operator {
     }
 }
 
-fn use_new_address(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId) {
+fn use_new_address(cluster: &mut Cluster<'_>, id: NodeId) {
     let address = &mut cluster.member(id).address;
     address.moves += 1;
     let address = *address;
@@ -143,11 +133,7 @@ fn use_new_address(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId) {
 }
 
 /// The current address of a member, or the address that it will have after an announced move.
-fn announced_address(
-    cluster: &Cluster<'_, impl StateMachine>,
-    id: NodeId,
-    how: AddressChange,
-) -> PeerAddress {
+fn announced_address(cluster: &Cluster<'_>, id: NodeId, how: AddressChange) -> PeerAddress {
     let PeerAddress { member, moves } = cluster.members[&id].address;
     let moves = if how == AddressChange::Announced { moves + 1 } else { moves };
     PeerAddress { member, moves }

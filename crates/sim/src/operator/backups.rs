@@ -7,19 +7,17 @@ use crate::cluster::Cluster;
 use crate::cluster::member::SimMember;
 use crate::engine::event::{HostWork, Phase, SimEvent};
 use crate::engine::network::Process;
+use crate::erased::Workloads;
 use crate::operator::rehearsals::{rehearse_recovery, rehearse_restore};
 use crate::operator::restores::{Promised, check_restore};
 use crate::property::{Breach, Check, Property, ensure};
 use crate::report::HostSituation;
 use crate::stall::Stall;
-use crate::workload::Workload;
-use crate::workloads::Workloads;
 use driftless_host::internal::{
     Backup, BackupRequest, Files, GroupDisk, HostEvent, HostResponse, Salvage,
 };
 use driftless_node::StartMode;
 use driftless_node::log::{Log, Opened, Options};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -54,7 +52,7 @@ struct Current {
 
 impl Backups {
     /// Begins the last round, again if its host has restarted. All members must agree. Returns whether it has ended.
-    pub(crate) fn finish(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) -> bool {
+    pub(crate) fn finish(&mut self, cluster: &mut Cluster<'_>) -> bool {
         match self.last_round {
             LastRound::Done => return true,
             LastRound::Running(host) if cluster.is_running(host) => {}
@@ -67,10 +65,10 @@ impl Backups {
         false
     }
 
-    pub(crate) fn on_timer<M: StateMachine>(
+    pub(crate) fn on_timer(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        workloads: &mut Workloads<'_>,
     ) -> Check {
         let is_last = self.last_round == LastRound::Due;
         if is_last {
@@ -120,10 +118,10 @@ impl Backups {
         )
     }
 
-    pub(crate) fn on_response<M: StateMachine>(
+    pub(crate) fn on_response(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        workloads: &mut Workloads<'_>,
         number: u64,
         response: HostResponse,
     ) -> Check {
@@ -147,10 +145,10 @@ impl Backups {
         matches!(self.last_round, LastRound::Running(_))
     }
 
-    fn advance<M: StateMachine>(
+    fn advance(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        workloads: &mut Workloads<'_>,
         mut current: Current,
     ) -> Check {
         let now = Time(cluster.now);
@@ -194,10 +192,7 @@ impl Backups {
 }
 
 /// Recovers the cluster as if all hosts lost power now, and only some of their disks survived.
-fn recover_some_disks<M: StateMachine>(
-    cluster: &mut Cluster<'_, M>,
-    workloads: &mut Workloads<'_, impl Workload<M>>,
-) -> Check {
+fn recover_some_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) -> Check {
     let mut logs = Vec::new();
     let mut has_directory = false;
     for member in cluster.members.values() {
@@ -224,10 +219,7 @@ fn recover_some_disks<M: StateMachine>(
 }
 
 /// With the disks of all hosts, whose members agree, a recovery must promise all commands of all groups.
-fn recover_all_disks<M: StateMachine>(
-    cluster: &mut Cluster<'_, M>,
-    workloads: &mut Workloads<'_, impl Workload<M>>,
-) -> Check {
+fn recover_all_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) -> Check {
     let mut logs = Vec::new();
     for member in cluster.members.values().filter(|member| member.running.is_some()) {
         logs.push(open_copy(member, cluster.random.draw(), cluster.plan.segment_bytes)?);
@@ -255,7 +247,7 @@ fn recover_all_disks<M: StateMachine>(
 
 /// Opens a copy of a host's disk, as it would be after a power failure.
 fn open_copy(
-    host: &SimMember<impl StateMachine>,
+    host: &SimMember,
     seed: u64,
     segment_bytes: u64,
 ) -> Result<(Files, Opened<GroupDisk>), Breach> {
@@ -268,9 +260,9 @@ fn open_copy(
 }
 
 /// Restores the file of a recovery, which must have all commands that the recovery promises.
-fn check_salvage<M: StateMachine>(
-    cluster: &mut Cluster<'_, M>,
-    workloads: &mut Workloads<'_, impl Workload<M>>,
+fn check_salvage(
+    cluster: &mut Cluster<'_>,
+    workloads: &mut Workloads<'_>,
     salvage: &Salvage,
 ) -> Check {
     let mut file = Vec::new();

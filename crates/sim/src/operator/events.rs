@@ -6,12 +6,11 @@ use crate::operator::Operator;
 use crate::operator::joining::complete_join;
 use crate::operator::procedures::hosts_that_may_stop;
 use crate::property::Breach;
-use driftless_node::machine::StateMachine;
 
 impl Operator {
     pub(crate) fn on_event(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         event: &OperatorEvent,
     ) -> Result<(), Breach> {
         match *event {

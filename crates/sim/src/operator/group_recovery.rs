@@ -8,7 +8,6 @@ use crate::engine::network::{Process, Replica};
 use crate::operator::Operator;
 use crate::report::HostSituation;
 use driftless_host::internal::{HostEvent, MemberEvent, host_of};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
 
 /// A recovery in progress.
@@ -20,10 +19,7 @@ pub(crate) struct GroupRecovery {
 
 impl GroupRecovery {
     /// Stops the other members of some group, if they are needed for its quorum.
-    pub(crate) fn begin(
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        operator: &mut Operator,
-    ) -> Option<Self> {
+    pub(crate) fn begin(cluster: &mut Cluster<'_>, operator: &mut Operator) -> Option<Self> {
         let group = operator.groups.pick(&mut cluster.random)?;
         let mut members = cluster.data_replicas(group);
         let survivor = *cluster.random.pick(&members)?;
@@ -47,11 +43,7 @@ impl GroupRecovery {
     }
 
     /// Orders the recovery, again if necessary. Returns whether the directory has it, and the crash is over.
-    pub(crate) fn advance(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        operator: &mut Operator,
-    ) -> bool {
+    pub(crate) fn advance(&mut self, cluster: &mut Cluster<'_>, operator: &mut Operator) -> bool {
         let is_ordered = cluster
             .group_records()
             .get(&self.group)

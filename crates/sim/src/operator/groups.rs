@@ -14,7 +14,6 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use bytes::Bytes;
 use driftless_host::internal::{Command, NewGroups, Reply, host_of};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, GroupId, NodeId};
 use driftless_node::{ClientRequest, MemberChange};
 use std::collections::{BTreeMap, BTreeSet};
@@ -54,7 +53,7 @@ impl KnownGroups {
 
     pub(super) fn on_reply(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         command: &Command,
         reply: &Bytes,
     ) -> Check {
@@ -90,7 +89,7 @@ impl KnownGroups {
 
 impl Operator {
     /// Creates, moves or deletes a group, and schedules the next such request.
-    pub(super) fn change_groups(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+    pub(super) fn change_groups(&mut self, cluster: &mut Cluster<'_>) {
         let Some(settings) = cluster.host_settings.filter(|_| cluster.phase == Phase::Faults)
         else {
             return;
@@ -125,7 +124,7 @@ impl Operator {
     }
 
     /// Continues the current plan. Now and then, another plan interrupts it.
-    fn drain_or_rebalance(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+    fn drain_or_rebalance(&mut self, cluster: &mut Cluster<'_>) {
         if cluster.random.chance(1, 16) {
             let survey = cluster.survey();
             let plan = if cluster.random.chance(1, 2) {
@@ -142,7 +141,7 @@ impl Operator {
         }
     }
 
-    pub(crate) fn create_group(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+    pub(crate) fn create_group(&mut self, cluster: &mut Cluster<'_>) {
         let group = GroupId(self.groups.next_id);
         let mut hosts = pick_hosts(cluster);
         if cluster.random.chance(1, 4)
@@ -158,13 +157,13 @@ impl Operator {
     }
 
     /// Moves a hosted group, if there is one.
-    pub(crate) fn move_any_group(&mut self, cluster: &mut Cluster<'_, impl StateMachine>) {
+    pub(crate) fn move_any_group(&mut self, cluster: &mut Cluster<'_>) {
         if let Some(group) = self.groups.pick(&mut cluster.random) {
             self.move_group(cluster, group);
         }
     }
 
-    fn move_group(&mut self, cluster: &mut Cluster<'_, impl StateMachine>, group: GroupId) {
+    fn move_group(&mut self, cluster: &mut Cluster<'_>, group: GroupId) {
         let hosts = pick_hosts(cluster);
         if self.change_directory(cluster, Command::Move(group, hosts.clone())) {
             let is_first = !self.groups.moves.contains_key(&group);
@@ -173,11 +172,7 @@ impl Operator {
     }
 
     /// Sends a command to a host that serves. Returns false if there is none.
-    pub(super) fn change_directory(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        command: Command,
-    ) -> bool {
+    pub(super) fn change_directory(&mut self, cluster: &mut Cluster<'_>, command: Command) -> bool {
         let serving = cluster.hosts().filter(|(_, host)| host.is_serving);
         let serving: Vec<Replica> =
             serving.map(|(process, _)| cluster.main_replica(process)).collect();
@@ -197,7 +192,7 @@ impl Operator {
     /// nor changing addresses.
     pub(super) fn request_change_on_hosts(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         requested: RequestedChange,
         mut random: Random,
         cut_us: u64,
@@ -235,7 +230,7 @@ impl Operator {
 
     pub(super) fn request_transfer_on_hosts(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         mut random: Random,
         cut: bool,
     ) {
@@ -249,24 +244,20 @@ impl Operator {
         });
     }
 
-    fn pick_replica(
-        &self,
-        cluster: &Cluster<'_, impl StateMachine>,
-        random: &mut Random,
-    ) -> Option<Replica> {
+    fn pick_replica(&self, cluster: &Cluster<'_>, random: &mut Random) -> Option<Replica> {
         let group = self.groups.pick(random)?;
         let replicas: Vec<Replica> = cluster.replicas(group).map(|(replica, _)| replica).collect();
         random.pick(&replicas).copied()
     }
 }
 
-fn pick_host(cluster: &mut Cluster<'_, impl StateMachine>) -> NodeId {
+fn pick_host(cluster: &mut Cluster<'_>) -> NodeId {
     let hosts: Vec<NodeId> = cluster.committed.iter().collect();
     *cluster.random.pick(&hosts).expect("a cluster has members")
 }
 
 /// Hosts for a group. The group must survive the loss of a disk, if one is planned.
-fn pick_hosts(cluster: &mut Cluster<'_, impl StateMachine>) -> BTreeSet<NodeId> {
+fn pick_hosts(cluster: &mut Cluster<'_>) -> BTreeSet<NodeId> {
     let sizes: &[usize] = if cluster.plan.loses_disks { &[3] } else { &[1, 2, 3, 3, 3, 3, 4] };
     let size = *cluster.random.pick(sizes).expect("not empty");
     let mut hosts = BTreeSet::new();

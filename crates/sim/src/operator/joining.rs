@@ -12,9 +12,7 @@ use crate::engine::event::{FaultEnd, FaultEvent, OperatorEvent};
 use crate::engine::network::Process;
 use crate::operator::Operator;
 use crate::random::Random;
-use crate::workload::Workload;
 use driftless_node::MemberKind;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 
@@ -35,11 +33,7 @@ enum JoiningSituation {
 
 impl Operator {
     /// Creates a member that adds itself.
-    pub(super) fn create_joining_member(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        mut random: Random,
-    ) {
+    pub(super) fn create_joining_member(&mut self, cluster: &mut Cluster<'_>, mut random: Random) {
         let Some(id) = self.create_member(cluster, false) else { return };
         cluster.log(|| format!("member {id} will add itself"));
         let faults_left = random.between(0, FAULTS_MAX);
@@ -48,10 +42,10 @@ impl Operator {
 
     /// Restarts a joining member with the current addresses, if all members that it has found were
     /// removed or have moved. It cannot reach the cluster without the operator then.
-    pub(crate) fn redirect_stranded_members<M: StateMachine>(
+    pub(crate) fn redirect_stranded_members(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        clients: &mut Clients<'_, M, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        clients: &mut Clients<'_>,
     ) {
         let current = cluster.addresses();
         for id in cluster.joining_members().collect::<Vec<_>>() {
@@ -73,7 +67,7 @@ impl Operator {
 }
 
 /// Looks up the members for `id`, if it needs them. Returns whether it can start now.
-pub(crate) fn look_up_members(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId) -> bool {
+pub(crate) fn look_up_members(cluster: &mut Cluster<'_>, id: NodeId) -> bool {
     let join = cluster.member(id).join.as_mut();
     let Some(join) = join.filter(|join| !join.has_found_members) else { return true };
     let pick = join.random.draw();
@@ -94,7 +88,7 @@ pub(crate) fn look_up_members(cluster: &mut Cluster<'_, impl StateMachine>, id: 
 }
 
 /// Continues the join of a process that has just started, if its member adds itself.
-pub(crate) fn continue_join(cluster: &mut Cluster<'_, impl StateMachine>, process: Process) {
+pub(crate) fn continue_join(cluster: &mut Cluster<'_>, process: Process) {
     let id = process.member;
     if cluster.members[&id].join.is_none() {
         return;
@@ -114,10 +108,7 @@ pub(crate) fn continue_join(cluster: &mut Cluster<'_, impl StateMachine>, proces
 }
 
 /// Removes the record of the join soon, if the member has applied its promotion.
-pub(crate) fn complete_join_if_voter(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    process: Process,
-) {
+pub(crate) fn complete_join_if_voter(cluster: &mut Cluster<'_>, process: Process) {
     let id = process.member;
     if cluster.members[&id].join.is_none() {
         return;
@@ -130,7 +121,7 @@ pub(crate) fn complete_join_if_voter(
 }
 
 /// The process has removed the record of the join.
-pub(super) fn complete_join(cluster: &mut Cluster<'_, impl StateMachine>, process: Process) {
+pub(super) fn complete_join(cluster: &mut Cluster<'_>, process: Process) {
     let id = process.member;
     if cluster.is_running(process) && cluster.member(id).join.take().is_some() {
         count_joining(cluster, JoiningSituation::BecameVoter);
@@ -138,7 +129,7 @@ pub(super) fn complete_join(cluster: &mut Cluster<'_, impl StateMachine>, proces
     }
 }
 
-fn schedule_join_fault(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId) {
+fn schedule_join_fault(cluster: &mut Cluster<'_>, id: NodeId) {
     let step_us =
         cluster.plan.latency_us + cluster.plan.latency_jitter_us + cluster.plan.disk_us_max;
     let Some(join) = cluster.member(id).join.as_mut().filter(|it| it.faults_left > 0) else {
@@ -150,6 +141,6 @@ fn schedule_join_fault(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId)
     cluster.after(in_us, FaultEvent::DuringJoin(id));
 }
 
-fn count_joining(cluster: &mut Cluster<'_, impl StateMachine>, situation: JoiningSituation) {
+fn count_joining(cluster: &mut Cluster<'_>, situation: JoiningSituation) {
     cluster.report.joining_counts[situation as usize] += 1;
 }

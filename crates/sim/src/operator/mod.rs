@@ -29,10 +29,8 @@ use crate::operator::probes::Probe;
 use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
 use crate::report::Situation;
-use crate::workload::Workload;
 use driftless_host::internal::Command;
 use driftless_node::RequestToken;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -176,10 +174,10 @@ impl Operator {
     }
 
     /// Ends the process of `id`, if it runs. The requests to the process are lost.
-    pub(crate) fn stop_process<M: StateMachine>(
+    pub(crate) fn stop_process(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        clients: &mut Clients<'_, M, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        clients: &mut Clients<'_>,
         id: NodeId,
         loses_power: bool,
     ) {
@@ -189,10 +187,10 @@ impl Operator {
     }
 
     /// A member stops because it was removed. Checks that it is not in the committed membership.
-    pub(crate) fn on_member_removed<M: StateMachine>(
+    pub(crate) fn on_member_removed(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        clients: &mut Clients<'_, M, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        clients: &mut Clients<'_>,
         id: NodeId,
     ) -> Result<(), Breach> {
         let membership = cluster.invariants.membership(&cluster.initial);

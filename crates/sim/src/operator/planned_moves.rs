@@ -4,7 +4,6 @@ use crate::cluster::Cluster;
 use crate::operator::{Operator, OperatorAction};
 use crate::report::HostSituation;
 use driftless_host::internal::{Command, MovePlan, Moves, Survey};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,11 +15,7 @@ pub(crate) struct PlannedMoves {
 }
 
 impl PlannedMoves {
-    pub(super) fn new(
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        plan: &MovePlan,
-        survey: &Survey,
-    ) -> Self {
+    pub(super) fn new(cluster: &mut Cluster<'_>, plan: &MovePlan, survey: &Survey) -> Self {
         cluster.log(|| format!("the operator executes a plan. {}", plan.to_string().trim()));
         let at_once = 2 + plan.moves.len() / 8;
         Self { moves: Moves::new(plan, at_once, survey, Time(cluster.now)), begun: BTreeMap::new() }
@@ -29,7 +24,7 @@ impl PlannedMoves {
     /// Orders the next moves. Returns the groups that have failed, once no move remains.
     pub(super) fn advance(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         operator: &mut Operator,
     ) -> Option<&BTreeMap<GroupId, String>> {
         let survey = cluster.survey();
@@ -55,7 +50,7 @@ impl Operator {
     /// Orders a move, unless that request is open.
     pub(super) fn repeat_move(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         group: GroupId,
         hosts: BTreeSet<NodeId>,
     ) {

@@ -5,7 +5,6 @@ use crate::engine::clock::WorldTime;
 use crate::engine::network::Replica;
 use crate::operator::{Operator, OperatorAction};
 use driftless_host::internal::Command;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, NodeId, Time};
 use driftless_node::{ClientRequest, RequestToken};
 
@@ -22,7 +21,7 @@ impl Operator {
     /// Otherwise sends the next of them.
     pub(crate) fn probe_directory(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
         since: WorldTime,
     ) -> bool {
@@ -46,7 +45,7 @@ impl Operator {
 
     pub(crate) fn repeat_transfer(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         leader: Replica,
         to: NodeId,
     ) {
@@ -57,7 +56,7 @@ impl Operator {
 
     pub(crate) fn repeat_change(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         leader: Replica,
         change: Change,
     ) {
@@ -68,7 +67,7 @@ impl Operator {
 
     fn send_probe(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         receiver: Replica,
         probe: Probe,
         request: impl FnOnce(RequestToken, Time) -> ClientRequest,

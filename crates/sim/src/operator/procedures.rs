@@ -10,10 +10,8 @@ use crate::operator::planned_moves::PlannedMoves;
 use crate::property::{Breach, ensure};
 use crate::report::HostSituation;
 use crate::stall::Stall;
-use crate::workload::Workload;
 use driftless_host::internal::{Command, DIRECTORY, host_of, summarise};
 use driftless_node::Node;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, GroupId, NodeId};
 use std::collections::{BTreeSet, VecDeque};
 
@@ -57,7 +55,7 @@ impl Step {
 }
 
 impl Procedure {
-    pub(crate) fn draw(cluster: &mut Cluster<'_, impl StateMachine>, operator: &Operator) -> Self {
+    pub(crate) fn draw(cluster: &mut Cluster<'_>, operator: &Operator) -> Self {
         let hosts: Vec<NodeId> = cluster.committed.iter().collect();
         let mut steps = VecDeque::new();
         match (cluster.random.below(3), operator.groups.pick(&mut cluster.random)) {
@@ -92,10 +90,10 @@ impl Procedure {
     }
 
     /// `do_all_agree` says whether all groups have converged, and no request is open.
-    pub(crate) fn advance<M: StateMachine>(
+    pub(crate) fn advance(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        clients: &mut Clients<'_, M, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        clients: &mut Clients<'_>,
         operator: &mut Operator,
         do_all_agree: bool,
     ) -> Result<(), Breach> {
@@ -145,15 +143,12 @@ impl Procedure {
     }
 }
 
-fn is_healthy(cluster: &Cluster<'_, impl StateMachine>) -> bool {
+fn is_healthy(cluster: &Cluster<'_>) -> bool {
     cluster.survey().health(NodeId(1)).is_whole()
 }
 
 /// The drain may leave only the groups that are on all hosts.
-fn drain(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    host: NodeId,
-) -> Result<PlannedMoves, Breach> {
+fn drain(cluster: &mut Cluster<'_>, host: NodeId) -> Result<PlannedMoves, Breach> {
     let survey = cluster.survey();
     let plan = survey.plan_drain(host);
     let records = cluster.group_records();
@@ -165,11 +160,7 @@ fn drain(
 }
 
 /// Takes the next step towards the removal of a drained host. The groups that are on all hosts must shrink first.
-fn request_removal(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    operator: &mut Operator,
-    host: NodeId,
-) {
+fn request_removal(cluster: &mut Cluster<'_>, operator: &mut Operator, host: NodeId) {
     if cluster.survey().directory().retired_among(&[host].into()).is_some() {
         if let Some(receiver) = cluster.replica_on(NodeId(1), DIRECTORY) {
             operator.repeat_change(cluster, receiver, Change::Remove(host));
@@ -186,9 +177,7 @@ fn request_removal(
 }
 
 /// The hosts on which `status --may-stop` succeeds. Checks that none of them runs a member that a quorum needs.
-pub(super) fn hosts_that_may_stop(
-    cluster: &Cluster<'_, impl StateMachine>,
-) -> Result<Vec<NodeId>, Breach> {
+pub(super) fn hosts_that_may_stop(cluster: &Cluster<'_>) -> Result<Vec<NodeId>, Breach> {
     let survey = cluster.survey();
     let hosts: Vec<NodeId> =
         cluster.committed.iter().filter(|host| survey.health(*host).may_stop()).collect();

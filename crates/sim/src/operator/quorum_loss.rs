@@ -16,9 +16,7 @@ use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
 use crate::random::Random;
 use crate::report::Situation;
-use crate::workload::Workload;
 use driftless_node::log::Opened;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, Membership, NodeId};
 use driftless_node::{StartMode, recovery};
 
@@ -30,10 +28,10 @@ const VOTERS_AFTER_RECOVERY: usize = 3;
 
 impl Operator {
     /// All members lose power, a quorum of them for good; one of the others is recovered.
-    pub(crate) fn lose_quorum<M: StateMachine>(
+    pub(crate) fn lose_quorum(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        clients: &mut Clients<'_, M, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        clients: &mut Clients<'_>,
         pick: u64,
     ) -> Result<(), Breach> {
         if cluster.has_hosts() {
@@ -80,7 +78,7 @@ impl Operator {
     /// A new membership was committed, which replaces `before`.
     pub(crate) fn on_membership_committed(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         before: &Membership,
     ) {
         self.quorum_loss.is_recovering = false;
@@ -92,7 +90,7 @@ impl Operator {
     }
 
     /// Adds one voter at a time until there are enough.
-    pub(super) fn add_missing_voters<M: StateMachine>(&mut self, cluster: &mut Cluster<'_, M>) {
+    pub(super) fn add_missing_voters(&mut self, cluster: &mut Cluster<'_>) {
         if cluster.phase > Phase::NoFaults {
             return;
         }
@@ -101,7 +99,7 @@ impl Operator {
         if membership.voters.len() >= VOTERS_AFTER_RECOVERY || !self.requests.is_empty() {
             return;
         }
-        let waits = |member: &&SimMember<M>| {
+        let waits = |member: &&SimMember| {
             member.start_mode == StartMode::Join
                 && member.join.is_none()
                 && !member.is_removed
@@ -121,12 +119,8 @@ impl Operator {
 
 /// Whether recovery from `id` alone loses nothing: it holds all committed entries, no
 /// other member is in a later term, and no membership change is pending.
-fn can_recover_from<M: StateMachine>(
-    cluster: &Cluster<'_, M>,
-    id: NodeId,
-    membership: &Membership,
-) -> bool {
-    let newest_term = |member: &SimMember<M>| member.durable.requested_hard_state().current_term;
+fn can_recover_from(cluster: &Cluster<'_>, id: NodeId, membership: &Membership) -> bool {
+    let newest_term = |member: &SimMember| member.durable.requested_hard_state().current_term;
     let newest = cluster.members.values().map(newest_term).max();
     let member = &cluster.members[&id];
     let Some(running) = &member.running else { return false };
@@ -142,7 +136,7 @@ fn can_recover_from<M: StateMachine>(
 }
 
 /// Recovers the data directory of `id`, as `driftless recover` does.
-fn recover_from(cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId) -> Result<(), Breach> {
+fn recover_from(cluster: &mut Cluster<'_>, id: NodeId) -> Result<(), Breach> {
     let cannot = |why: &dyn std::fmt::Display| {
         Breach(Property::Starts, format!("member {id} cannot be recovered: {why}"))
     };

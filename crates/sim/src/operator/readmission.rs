@@ -4,7 +4,6 @@ use crate::cluster::Cluster;
 use crate::engine::event::OperatorEvent;
 use crate::operator::ChangeReason;
 use crate::operator::Operator;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, NodeId};
 
 /// How often the operator checks a member that lost its disk.
@@ -13,7 +12,7 @@ const READMISSION_CHECK_US: u64 = 400_000;
 impl Operator {
     /// Re-admits a member that lost its disk, step by step, if leaders are configured not to
     /// do so themselves.
-    pub(super) fn readmit(&mut self, cluster: &mut Cluster<'_, impl StateMachine>, id: NodeId) {
+    pub(super) fn readmit(&mut self, cluster: &mut Cluster<'_>, id: NodeId) {
         let Some(member) = cluster.members.get(&id) else { return };
         let Some(lost) = member.lost.filter(|_| !cluster.plan.readmits && !member.is_removed)
         else {

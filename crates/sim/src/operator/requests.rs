@@ -13,8 +13,6 @@ use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::report::Situation;
 use crate::stall::Stall;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, ChangeRefusal, Membership, NodeId, Time};
 use driftless_node::{
     Answer, ClientRequest, MemberChange, MemberKind, Members, RequestError, RequestToken, StartMode,
@@ -27,10 +25,10 @@ const MEMBERS_MAX: u64 = 14;
 
 impl Operator {
     /// Requests a membership change.
-    pub(crate) fn request_planned_change<M: StateMachine>(
+    pub(crate) fn request_planned_change(
         &mut self,
-        cluster: &mut Cluster<'_, M>,
-        clients: &mut Clients<'_, M, impl Workload<M>>,
+        cluster: &mut Cluster<'_>,
+        clients: &mut Clients<'_>,
         requested: RequestedChange,
         pick: u64,
         cut_us: u64,
@@ -65,10 +63,7 @@ impl Operator {
 
     /// The membership change that ends a run: all members work, so it must succeed. Returns
     /// whether a change was requested.
-    pub(crate) fn request_final_change(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-    ) -> bool {
+    pub(crate) fn request_final_change(&mut self, cluster: &mut Cluster<'_>) -> bool {
         let mut random = Random::new(cluster.plan.seed ^ 0x006c_6173_7400);
         let membership = cluster.newest_membership();
         let candidates = [
@@ -95,7 +90,7 @@ impl Operator {
     /// The membership changes for `requested`, if they are possible now.
     fn changes_for(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         requested: RequestedChange,
         membership: &Membership,
         random: &mut Random,
@@ -145,7 +140,7 @@ impl Operator {
     /// Whether enough voters remain, whatever the outcome of earlier requests.
     fn keeps_enough_voters(
         &self,
-        cluster: &Cluster<'_, impl StateMachine>,
+        cluster: &Cluster<'_>,
         membership: &Membership,
         changes: &[Change],
     ) -> bool {
@@ -165,7 +160,7 @@ impl Operator {
     /// Creates a new member, which starts soon, whether or not it has been added by then.
     pub(super) fn create_member(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         is_witness: bool,
     ) -> Option<NodeId> {
         let id = NodeId(self.next_member);
@@ -186,7 +181,7 @@ impl Operator {
 
     pub(super) fn request_change(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         receiver: Process,
         changes: Vec<Change>,
         reason: ChangeReason,
@@ -220,7 +215,7 @@ impl Operator {
     /// Requests a membership or address change.
     pub(super) fn submit_change(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         receiver: Process,
         change: MemberChange,
         reason: ChangeReason,
@@ -240,12 +235,7 @@ impl Operator {
     }
 
     /// Requests a leadership transfer.
-    pub(crate) fn request_transfer(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        pick: u64,
-        cut: bool,
-    ) {
+    pub(crate) fn request_transfer(&mut self, cluster: &mut Cluster<'_>, pick: u64, cut: bool) {
         let mut random = Random::new(pick);
         if cluster.has_hosts() {
             return self.request_transfer_on_hosts(cluster, random, cut);
@@ -272,7 +262,7 @@ impl Operator {
 
     pub(super) fn submit(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         receiver: Replica,
         action: OperatorAction,
         must_succeed: bool,
@@ -304,7 +294,7 @@ impl Operator {
     /// A node answers the operator. Returns false if the request was not the operator's.
     pub(crate) fn on_operator_answer(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         replica: Replica,
         token: RequestToken,
         answer: &Answer,
@@ -413,7 +403,7 @@ impl Operator {
 
     fn change_refused(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         request: &OperatorRequest,
         error: RequestError,
     ) -> Result<(), Breach> {
@@ -443,7 +433,7 @@ impl Operator {
     /// The operator got no answer in time.
     pub(super) fn on_operator_timeout(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         token: RequestToken,
     ) -> Result<(), Breach> {
         let Some(request) = self.requests.remove(&token) else { return Ok(()) };

@@ -2,10 +2,9 @@
 
 use crate::cluster::Cluster;
 use crate::describe::list;
+use crate::erased::Workloads;
 use crate::property::{Breach, Check, Property, ensure};
 use crate::random::hash_bytes;
-use crate::workload::Workload;
-use crate::workloads::Workloads;
 use bytes::Bytes;
 use driftless_host::internal::{BackupFile, Directory, Files, restore};
 use driftless_node::codec::EntryKind;
@@ -26,9 +25,9 @@ pub(super) type Promised = BTreeMap<GroupId, usize>;
 /// One of them has the ID of an old host.
 const NEW_HOSTS: [NodeId; 2] = [NodeId(2), NodeId(77)];
 
-pub(super) fn check_restore<M: StateMachine>(
-    cluster: &mut Cluster<'_, M>,
-    workloads: &mut Workloads<'_, impl Workload<M>>,
+pub(super) fn check_restore(
+    cluster: &mut Cluster<'_>,
+    workloads: &mut Workloads<'_>,
     file: Vec<u8>,
     promised: &Promised,
 ) -> Check {
@@ -82,7 +81,7 @@ pub(super) fn check_restore<M: StateMachine>(
 
 /// A restore either fails or is durable, whenever its disk loses power or runs out of space.
 fn restore_with_faults(
-    cluster: &mut Cluster<'_, impl StateMachine>,
+    cluster: &mut Cluster<'_>,
     backup: &mut BackupFile,
     host: NodeId,
 ) -> Result<MemoryDisk, Breach> {

@@ -23,8 +23,6 @@ use crate::plan::outage::{OutageStep, StepKind};
 use crate::property::{Breach, Check, ensure};
 use crate::stall::Stall;
 use crate::system::System;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Term};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -74,15 +72,12 @@ impl Outage {
     }
 
     /// Whether the outage is still to come. Members whose states differ refuse requests, so they have none.
-    pub(crate) fn is_planned(&self, cluster: &Cluster<'_, impl StateMachine>) -> bool {
+    pub(crate) fn is_planned(&self, cluster: &Cluster<'_>) -> bool {
         !self.steps.is_empty() && !cluster.has_spoiled_state
     }
 
     /// Continues the outage, and schedules the next call.
-    pub(crate) fn advance<M: StateMachine>(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-    ) -> Check {
+    pub(crate) fn advance(&mut self, system: &mut System<'_>) -> Check {
         system.cluster.phase = Phase::Outage;
         let pause_us = if let Some(since) = self.probing_since {
             self.continue_probes(system, since)?
@@ -117,11 +112,7 @@ impl Outage {
     }
 
     /// Returns the time until the probes begin.
-    fn begin_step<M: StateMachine>(
-        &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
-        step: OutageStep,
-    ) -> u64 {
+    fn begin_step(&mut self, system: &mut System<'_>, step: OutageStep) -> u64 {
         let System { cluster, operator, .. } = system;
         let groups: Vec<GroupId> = if cluster.has_hosts() {
             operator.groups.live.iter().copied().collect()
@@ -148,9 +139,9 @@ impl Outage {
     }
 
     /// Returns the time until the next check or the next step.
-    fn continue_probes<M: StateMachine>(
+    fn continue_probes(
         &mut self,
-        system: &mut System<'_, M, impl Workload<M>>,
+        system: &mut System<'_>,
         since: WorldTime,
     ) -> Result<u64, Breach> {
         let served = self.probe(system, since);
@@ -177,11 +168,7 @@ impl Outage {
     }
 
     /// Whether all replicas that owe it have served since this time. Sends probes to the others.
-    fn probe<M: StateMachine>(
-        &self,
-        system: &mut System<'_, M, impl Workload<M>>,
-        since: WorldTime,
-    ) -> Condition {
+    fn probe(&self, system: &mut System<'_>, since: WorldTime) -> Condition {
         let System { cluster, clients, operator } = system;
 
         let mut served = hosts_run_their_members(cluster);
@@ -210,7 +197,7 @@ impl Outage {
         served
     }
 
-    fn check_leaders(&mut self, cluster: &Cluster<'_, impl StateMachine>) -> Check {
+    fn check_leaders(&mut self, cluster: &Cluster<'_>) -> Check {
         // Lost packets can silence a leader for longer than its timeout, and it must then be replaced.
         if self.long_stalls != cluster.report.long_stalls() {
             self.long_stalls = cluster.report.long_stalls();
@@ -236,11 +223,7 @@ impl Outage {
 }
 
 /// Returns the time until the next check of a condition, or fails if it is overdue.
-fn keep_waiting(
-    cluster: &Cluster<'_, impl StateMachine>,
-    since: WorldTime,
-    why: &str,
-) -> Result<u64, Breach> {
+fn keep_waiting(cluster: &Cluster<'_>, since: WorldTime, why: &str) -> Result<u64, Breach> {
     let waited_us = cluster.now - since;
     ensure!(
         waited_us < bound_us(cluster),
@@ -252,7 +235,7 @@ fn keep_waiting(
     Ok(round_us(cluster) / 4)
 }
 
-fn note_who_cannot_lead(cluster: &mut Cluster<'_, impl StateMachine>) {
+fn note_who_cannot_lead(cluster: &mut Cluster<'_>) {
     for &id in cluster.members.keys() {
         if cluster.cannot_lead(id) {
             cluster.lasting.cannot_lead_since.entry(id).or_insert(cluster.now);

@@ -10,24 +10,17 @@ use crate::operator::Operator;
 use crate::stall::Stall;
 use driftless_host::internal::host_of;
 use driftless_node::internal::SharedNode;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, GroupId, NodeId, Raft};
 
 /// The leader of `group`, if it works and the group must serve.
-fn serving_leader<'a>(
-    cluster: &'a Cluster<'_, impl StateMachine>,
-    group: GroupId,
-) -> Option<(Replica, &'a Raft)> {
+fn serving_leader<'a>(cluster: &'a Cluster<'_>, group: GroupId) -> Option<(Replica, &'a Raft)> {
     let leader = cluster.leader_of(group)?.raft();
     let replica = cluster.replica_on(host_of(leader.id()), group)?;
     owing_replicas(cluster, group, None).contains(&replica).then_some((replica, leader))
 }
 
 /// Whether the operations that were begun earlier have ended.
-pub(super) fn operations_ended(
-    cluster: &Cluster<'_, impl StateMachine>,
-    operator: &Operator,
-) -> Condition {
+pub(super) fn operations_ended(cluster: &Cluster<'_>, operator: &Operator) -> Condition {
     let main_group = cluster.main_group();
     for group in operator.groups.live.iter().copied().chain([main_group]) {
         let is_electing =
@@ -55,7 +48,7 @@ pub(super) fn operations_ended(
     Ok(())
 }
 
-fn ended_in(cluster: &Cluster<'_, impl StateMachine>, group: GroupId, leader: &Raft) -> Condition {
+fn ended_in(cluster: &Cluster<'_>, group: GroupId, leader: &Raft) -> Condition {
     let membership = leader.membership();
     require(!membership.is_joint(), Stall::Change, || {
         format!("the membership of group {} stays joint.", group.0)
@@ -104,7 +97,7 @@ impl LastRequests {
     /// Whether all requests have had their effect.
     pub(super) fn advance(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         operator: &mut Operator,
         group: GroupId,
     ) -> Condition {
@@ -133,7 +126,7 @@ impl LastRequests {
         Err(stall.because(format!("group {} {why}.{}", group.0, describe_group(cluster, group))))
     }
 
-    fn next(self, cluster: &Cluster<'_, impl StateMachine>, group: GroupId, leader: &Raft) -> Self {
+    fn next(self, cluster: &Cluster<'_>, group: GroupId, leader: &Raft) -> Self {
         let membership = leader.membership();
         let voters =
             owing_replicas(cluster, group, None).into_iter().filter_map(|it| cluster.node(it));
@@ -164,7 +157,7 @@ impl LastRequests {
 
 /// Whether the target of a transfer may need the vote of a slower disk than another candidate, which can then win
 /// sooner with the vote of a member that does not work.
-fn has_faster_rival(cluster: &Cluster<'_, impl StateMachine>, leader: &Raft) -> bool {
+fn has_faster_rival(cluster: &Cluster<'_>, leader: &Raft) -> bool {
     let membership = leader.membership();
     let sync_us = |id| cluster.lasting.disk_us.get(&host_of(id)).copied().unwrap_or(0);
     membership.iter().map(sync_us).any(|limit_us| {

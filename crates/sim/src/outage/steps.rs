@@ -8,17 +8,12 @@ use crate::faults::processes::crash;
 use crate::observer::EventKind;
 use crate::plan::outage::{MemberFault, OutageStep, StepKind};
 use crate::system::System;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
 /// On hosts, the operator makes this many requests in one step, each for some group.
 const REQUESTS_ON_HOSTS: usize = 4;
 
-pub(super) fn execute<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    step: OutageStep,
-) {
+pub(super) fn execute(system: &mut System<'_>, step: OutageStep) {
     let cluster = &mut system.cluster;
     let target = cluster.resolve_target(step.target);
     cluster.announce(EventKind::Fault, || format!("OUTAGE, at member {target}: {:?}", step.kind));
@@ -77,7 +72,7 @@ pub(super) fn execute<M: StateMachine>(
 }
 
 /// Whether there is still something to check without `id`. Two hosts are enough for some of their groups.
-fn can_spare(cluster: &Cluster<'_, impl StateMachine>, id: NodeId) -> bool {
+fn can_spare(cluster: &Cluster<'_>, id: NodeId) -> bool {
     if !works(cluster, id) {
         false
     } else if cluster.has_hosts() {
@@ -88,11 +83,7 @@ fn can_spare(cluster: &Cluster<'_, impl StateMachine>, id: NodeId) -> bool {
 }
 
 /// The ends that these faults schedule have no effect during an outage.
-fn fail<M: StateMachine>(
-    system: &mut System<'_, M, impl Workload<M>>,
-    id: NodeId,
-    how: MemberFault,
-) {
+fn fail(system: &mut System<'_>, id: NodeId, how: MemberFault) {
     let cluster = &mut system.cluster;
     cluster.log(|| format!("member {id} fails for good"));
     cluster.lasting.failed.insert(id, how);

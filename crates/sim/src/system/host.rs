@@ -7,11 +7,9 @@ use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, Check, Property, ensure};
 use crate::report::HostSituation;
 use crate::system::{APPLY_RETRY_US, System};
-use crate::workload::Workload;
 use driftless_host::internal::{
     DIRECTORY, HostAction, HostEvent, Job, JobDone, JobKind, LogReport, MemberEvent, host_of,
 };
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
 use driftless_node::{Action, StopReason};
 use std::collections::BTreeSet;
@@ -29,7 +27,7 @@ struct TurnEnd {
     damage: Option<String>,
 }
 
-impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
+impl System<'_> {
     pub(super) fn pass_to_host(&mut self, process: Process, input: Input) -> Check {
         let event = match input {
             Input::Accepted(link) => HostEvent::Accepted(link),

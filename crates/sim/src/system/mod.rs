@@ -18,8 +18,6 @@ use crate::operator::joining::{complete_join_if_voter, continue_join, look_up_me
 use crate::plan::Sabotage;
 use crate::property::{Breach, Check, ensure};
 use crate::report::Situation;
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use driftless_node::{Action, StartMode, StopReason};
 
@@ -27,13 +25,13 @@ use driftless_node::{Action, StartMode, StopReason};
 const APPLY_RETRY_US: u64 = 5_000;
 
 /// The cluster, its clients and its operator.
-pub(crate) struct System<'a, M: StateMachine, W: Workload<M>> {
-    pub(crate) cluster: Cluster<'a, M>,
-    pub(crate) clients: Clients<'a, M, W>,
+pub(crate) struct System<'a> {
+    pub(crate) cluster: Cluster<'a>,
+    pub(crate) clients: Clients<'a>,
     pub(crate) operator: Operator,
 }
 
-impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
+impl System<'_> {
     pub(crate) fn start_initial_members(&mut self) -> Check {
         for id in self.cluster.initial.voters.clone() {
             self.start(id)?;

@@ -5,11 +5,9 @@ use crate::engine::event::{Input, SimEvent, SingleWork, ToProcess};
 use crate::engine::network::Process;
 use crate::property::Check;
 use crate::system::{APPLY_RETRY_US, System};
-use crate::workload::Workload;
-use driftless_node::machine::StateMachine;
 use driftless_node::{Action, Event};
 
-impl<M: StateMachine, W: Workload<M>> System<'_, M, W> {
+impl System<'_> {
     pub(super) fn pass_to_single(&mut self, process: Process, input: Input) -> Check {
         let event = match input {
             Input::Accepted(link) => Event::Accepted { link },

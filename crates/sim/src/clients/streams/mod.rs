@@ -18,7 +18,6 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::Bytes;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
 use driftless_typed::internal::{Caller, InvalidFrame, KnownHosts};
 use std::collections::BTreeMap;
@@ -89,7 +88,7 @@ impl Streams {
     /// Opens a stream for `pipe`, and returns its host. `None`: no host listens at the address.
     pub(super) fn open(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         group: GroupId,
         pipe: Pipe,
         address: &str,
@@ -122,7 +121,7 @@ impl Streams {
     /// Writes to the stream of `pipe`, unless this end is closed. Without bytes, closes this end.
     pub(super) fn write(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         group: GroupId,
         pipe: Pipe,
         end: End,
@@ -139,7 +138,7 @@ impl Streams {
     /// Returns what the streams at the event's end have read.
     pub(super) fn on_event(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         event: SocketEvent,
     ) -> Result<Vec<Arrival>, Breach> {
         let SocketEvent { socket: number, end, input } = event;
@@ -175,11 +174,7 @@ impl Streams {
     }
 
     /// The process of a host has ended. Its clients learn of it sooner or later.
-    pub(super) fn on_process_end(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        host: Process,
-    ) {
+    pub(super) fn on_process_end(&mut self, cluster: &mut Cluster<'_>, host: Process) {
         for socket in self.sockets.values_mut().filter(|socket| socket.host == host) {
             socket.multiplexer(End::Acceptor).shut_down();
             socket.transmit(cluster, End::Acceptor, Bytes::new());
@@ -196,7 +191,7 @@ impl HostClient {
     /// Processes the frames that one end of this client's socket has received.
     fn handle_frames(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         socket: &mut Socket,
         end: End,
     ) -> Result<(), InvalidFrame> {

@@ -3,15 +3,11 @@
 use crate::cluster::Cluster;
 use crate::engine::network::{Process, Replica};
 use driftless_host::internal::{Reply, host_of};
-use driftless_node::machine::StateMachine;
 use driftless_typed::internal::GroupLookup;
 use std::collections::BTreeMap;
 
 /// The addresses of all hosts, as far as `host` knows them.
-pub(super) fn client_addresses(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    host: Process,
-) -> Vec<String> {
+pub(super) fn client_addresses(cluster: &mut Cluster<'_>, host: Process) -> Vec<String> {
     let hosts = cluster.running(host).node().members().members.into_keys();
     let directory = cluster.host(host).core.directory();
     directory
@@ -19,10 +15,7 @@ pub(super) fn client_addresses(
 }
 
 /// Looks up a group at a host. After [`GroupLookup::NotCurrent`], waiting may help.
-pub(super) fn look_up(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    replica: Replica,
-) -> GroupLookup {
+pub(super) fn look_up(cluster: &mut Cluster<'_>, replica: Replica) -> GroupLookup {
     let Replica { process, group } = replica;
     if cluster
         .node(replica)

@@ -15,7 +15,6 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::{Buf, Bytes, BytesMut};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
 use driftless_typed::internal::{
     Acceptor, GroupLookup, InvalidFrame, Multiplexer, Routing, StreamId, StreamRead, route_stream,
@@ -132,7 +131,7 @@ impl Socket {
     }
 
     /// Sends all that the streams of this end have credit for.
-    pub(super) fn send(&mut self, cluster: &mut Cluster<'_, impl StateMachine>, end: End) {
+    pub(super) fn send(&mut self, cluster: &mut Cluster<'_>, end: End) {
         loop {
             while let Some(id) = self.multiplexer(end).next_writable() {
                 self.stream(id).ends[end as usize].is_blocked = false;
@@ -163,12 +162,7 @@ impl Socket {
     }
 
     /// Passes bytes to the network. Without bytes, closes the connection.
-    pub(super) fn transmit(
-        &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
-        from: End,
-        bytes: Bytes,
-    ) {
+    pub(super) fn transmit(&mut self, cluster: &mut Cluster<'_>, from: End, bytes: Bytes) {
         self.in_flight_bytes += bytes.len();
         let pipe = &mut self.pipes[from as usize];
         if pipe.busy_until.is_none() {
@@ -213,7 +207,7 @@ impl Socket {
     /// Lets the host serve or answer the streams that wait for their members.
     pub(super) fn route(
         &mut self,
-        cluster: &mut Cluster<'_, impl StateMachine>,
+        cluster: &mut Cluster<'_>,
         arrivals: &mut Vec<Arrival>,
     ) -> Check {
         let end = End::Acceptor;

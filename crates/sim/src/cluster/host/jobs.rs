@@ -4,18 +4,16 @@ use crate::cluster::host::machine::{AppliedBatch, SharedMachine};
 use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{HostWork, SimEvent};
 use crate::engine::network::{Process, Replica};
+use crate::erased::Workloads;
 use crate::property::Check;
-use crate::workload::Workload;
-use crate::workloads::Workloads;
 use driftless_host::internal::{HostEvent, Job, JobDone, JobKind};
 use driftless_node::SnapshotDone;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::Index;
 
 /// The CPU time that each job reports.
 const BUSY_US: u64 = 100;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(crate) fn queue_job(&mut self, process: Process, job: Job) {
         let takes_us = match job.kind {
             JobKind::Apply => self.apply_us(process.member),
@@ -26,7 +24,7 @@ impl<M: StateMachine> Cluster<'_, M> {
 
     pub(crate) fn run_job(
         &mut self,
-        workloads: &mut Workloads<'_, impl Workload<M>>,
+        workloads: &mut Workloads<'_>,
         process: Process,
         job: Job,
     ) -> JobOutcome<JobDone> {

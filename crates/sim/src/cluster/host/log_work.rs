@@ -6,7 +6,6 @@ use crate::engine::network::{Process, Replica};
 use crate::property::Check;
 use crate::report::HostSituation;
 use driftless_host::internal::{IdleRun, LogReport, LogRun, LogTask, MemberResult, NextRun, Slot};
-use driftless_node::machine::StateMachine;
 use driftless_node::{LogDone, LogJob};
 use std::collections::BTreeSet;
 
@@ -19,7 +18,7 @@ const IDLE_STEP_US: u64 = 1_000;
 /// How often a log without any work checks its free space.
 const SPACE_CHECK_US: u64 = 300_000;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(crate) fn queue_log_task(&mut self, process: Process, task: LogTask) -> Check {
         let check = self.check_log_task(process, &task);
         self.enforce(check, ())?;

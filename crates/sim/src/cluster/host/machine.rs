@@ -1,8 +1,10 @@
 //! The state machine of a hosted member. A host owns its machines and hides their types, so the simulator
 //! gives it a wrapper through which the checks still see the machine and its batches.
 
+use crate::erased::AnyMachine;
 use crate::random::hash_bytes;
 use bytes::Bytes;
+use driftless_host::internal::{Machine, erased_with};
 use driftless_node::machine::{
     Batch, Durable, Failure, RestoreError, Snapshot, SnapshotFile, StateMachine, Tick,
 };
@@ -16,13 +18,14 @@ pub(crate) const INJECTED_FAILURE: &str = "the simulator has made it fail";
 
 /// The machine that the factory of a host returns next. A factory must be `Send`, so it cannot call the
 /// workload.
-pub(super) type NextMachine<M> = Arc<Mutex<Option<SharedMachine<M>>>>;
+pub(super) type NextMachine = Arc<Mutex<Option<SharedMachine>>>;
 
 /// A state machine whose clones share it. It is its own reader.
-pub(crate) struct SharedMachine<M>(Arc<Mutex<Inspected<M>>>);
+#[derive(Clone)]
+pub(crate) struct SharedMachine(Arc<Mutex<Inspected>>);
 
-pub(crate) struct Inspected<M> {
-    pub(crate) machine: M,
+pub(crate) struct Inspected {
+    pub(crate) machine: AnyMachine,
     /// Whether it reports a failure after its next batch.
     pub(crate) fails: bool,
     /// An upgraded program has one more version, which behaves like the one before it.
@@ -38,8 +41,8 @@ pub(super) struct AppliedBatch {
     pub(super) through: Option<Index>,
 }
 
-impl<M> SharedMachine<M> {
-    pub(super) fn new(machine: M, is_upgraded: bool) -> Self {
+impl SharedMachine {
+    pub(super) fn new(machine: AnyMachine, is_upgraded: bool) -> Self {
         Self(Arc::new(Mutex::new(Inspected {
             machine,
             fails: false,
@@ -48,19 +51,19 @@ impl<M> SharedMachine<M> {
         })))
     }
 
-    pub(crate) fn lock(&self) -> MutexGuard<'_, Inspected<M>> {
+    /// The machine as a host takes it.
+    pub(super) fn for_host(self) -> Box<dyn Machine> {
+        let frees_space = self.lock().machine.frees_space;
+        erased_with(self, frees_space)
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Inspected> {
         // The host reports a panic of the machine.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl<M> Clone for SharedMachine<M> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone())
-    }
-}
-
-impl<M: StateMachine> StateMachine for SharedMachine<M> {
+impl StateMachine for SharedMachine {
     type Reader = Self;
 
     fn reader(&self) -> Self {
@@ -83,10 +86,6 @@ impl<M: StateMachine> StateMachine for SharedMachine<M> {
         let inspected = self.lock();
         let injected = || Failure { command: None, why: INJECTED_FAILURE.into() };
         inspected.machine.failure().or_else(|| inspected.fails.then(injected))
-    }
-
-    fn frees_space(command: &Bytes) -> bool {
-        M::frees_space(command)
     }
 
     fn open(&mut self) -> Durable {

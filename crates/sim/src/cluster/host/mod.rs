@@ -9,13 +9,12 @@ mod step;
 use crate::cluster::host::machine::{NextMachine, SharedMachine};
 use crate::engine::clock::WorldTime;
 use driftless_host::internal::{DIRECTORY, HostCore, LogPort, LogTask};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::GroupId;
 use driftless_node::{Node, RequestToken};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A host, and the work that it has requested.
-pub(crate) struct SimHost<M: StateMachine> {
+pub(crate) struct SimHost {
     pub(crate) core: HostCore,
     pub(crate) log: LogPort,
     pub(crate) started_at: WorldTime,
@@ -24,7 +23,7 @@ pub(crate) struct SimHost<M: StateMachine> {
     /// Whether it runs the newer version of the application.
     pub(crate) is_upgraded: bool,
     /// The members of hosted groups that have started, and have not stopped.
-    pub(crate) members: BTreeMap<GroupId, HostedMember<M>>,
+    pub(crate) members: BTreeMap<GroupId, HostedMember>,
     /// The groups whose members the application has stopped in this turn. No action reports that.
     pub(crate) stopping: BTreeSet<GroupId>,
     /// The tasks of the log's current batch.
@@ -37,12 +36,12 @@ pub(crate) struct SimHost<M: StateMachine> {
     pub(super) is_log_busy: bool,
     /// The log does no idle work before this time.
     log_idle_at: WorldTime,
-    next_machine: NextMachine<M>,
+    next_machine: NextMachine,
 }
 
 /// A running member of a hosted group.
-pub(crate) struct HostedMember<M: StateMachine> {
-    pub(crate) machine: SharedMachine<M>,
+pub(crate) struct HostedMember {
+    pub(crate) machine: SharedMachine,
     pub(crate) started_at: WorldTime,
     /// Number of commands that the machine has applied.
     pub(crate) applied: usize,
@@ -50,7 +49,7 @@ pub(crate) struct HostedMember<M: StateMachine> {
     pub(crate) open_requests: BTreeSet<RequestToken>,
 }
 
-impl<M: StateMachine> SimHost<M> {
+impl SimHost {
     /// The node of the member of `group`, if that member runs.
     pub(super) fn node(&self, group: GroupId) -> Option<&Node> {
         let runs = group == DIRECTORY || self.members.contains_key(&group);

@@ -9,7 +9,7 @@ use crate::engine::network::Replica;
 use crate::plan::scenario::HostSettings;
 use crate::plan::zone;
 use crate::property::{Breach, Check};
-use driftless_host::internal::{Files, HostCore, LogPort, Settings, erased};
+use driftless_host::internal::{Files, HostCore, LogPort, Settings};
 use driftless_node::log::OpenError;
 use driftless_node::machine::StateMachine;
 use std::any::Any;
@@ -19,12 +19,12 @@ use std::sync::Arc;
 /// The time from a command to the next comparison of its group.
 const COMPARE_EVERY_US: u64 = 3_000_000;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(in crate::cluster) fn start_host(
         &mut self,
         start: &mut Start,
         host_settings: HostSettings,
-    ) -> Result<Program<M>, StartFailure> {
+    ) -> Result<Program, StartFailure> {
         let id = start.process.member;
         let files = Files::open(self.members[&id].disk.clone()).map_err(OpenError::Io)?;
         let mut opened = self.open_log(id, files.for_log())?;
@@ -40,11 +40,13 @@ impl<M: StateMachine> Cluster<'_, M> {
         }
         let (log, stored) = LogPort::new(opened);
 
-        let next_machine = NextMachine::<M>::default();
+        let next_machine = NextMachine::default();
         let prepared = next_machine.clone();
         let settings = Settings {
             options,
-            factory: Arc::new(move |_, _| prepared.lock().ok()?.take().map(erased)),
+            factory: Arc::new(move |_, _| {
+                prepared.lock().ok()?.take().map(SharedMachine::for_host)
+            }),
             machines: Vec::new(),
             problem: Arc::new(|| None),
             client_address: id.0.to_string(),
@@ -80,7 +82,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         reader: Box<dyn Any + Send>,
     ) -> Check {
         let Replica { process, group } = replica;
-        let machine: SharedMachine<M> = *reader.downcast().expect("the factory has returned it");
+        let machine: SharedMachine = *reader.downcast().expect("the factory has returned it");
         let host = self.members[&process.member].running.as_ref().and_then(Running::as_host);
         // The host may have erased the member in the same turn.
         let Some(node) = host.and_then(|host| host.core.node(group)) else { return Ok(()) };

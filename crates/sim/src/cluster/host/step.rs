@@ -6,11 +6,10 @@ use crate::engine::clock::wall_clock;
 use crate::engine::network::{Process, Replica};
 use crate::property::Breach;
 use driftless_host::internal::{GroupRecord, HostAction, HostEvent, State, Survey, host_of};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeMap;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(crate) fn step_host(&mut self, process: Process, event: HostEvent) {
         let now = self.members[&process.member].clock.at(self.now);
         self.host(process).core.handle(now, event);

@@ -4,11 +4,9 @@ use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{SimEvent, SingleWork};
 use crate::engine::network::Process;
 
-use driftless_node::machine::StateMachine;
-
 use driftless_node::Action;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// Starts the job that the node of `process` has for a comparison, if any.
     pub(super) fn begin_comparing(&mut self, process: Process, actions: &mut Vec<Action>) {
         if self.comparison_interval_us.is_none() {

@@ -9,7 +9,6 @@ use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};
 use crate::report::Situation;
 use driftless_node::log::Room;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Ticket};
 use driftless_node::{Event, LogDone, LogJob};
 use std::collections::{BTreeMap, VecDeque};
@@ -17,7 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// How often an idle log on a full disk checks for free space.
 const FREE_SPACE_CHECK_US: u64 = 200_000;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(crate) fn queue_log_job(&mut self, process: Process, job: LogJob) -> Result<(), Breach> {
         self.check_log_job(self.main_replica(process), &job)?;
         let mut early = None;

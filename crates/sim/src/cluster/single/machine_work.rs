@@ -4,6 +4,7 @@ use crate::cluster::single::SnapshotWork;
 use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{SimEvent, SingleWork};
 use crate::engine::network::Process;
+use crate::erased::AnyMachine;
 use crate::plan::Sabotage;
 use crate::property::{Breach, Property, ensure};
 use crate::random::hash_bytes;
@@ -14,7 +15,7 @@ use driftless_node::machine::{Batch, StateMachine};
 use driftless_node::raft::Index;
 use driftless_node::{ApplyJob, Event, SnapshotDone, SnapshotJob, applied_position, apply_inline};
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(crate) fn queue_apply_job(
         &mut self,
         process: Process,
@@ -193,7 +194,7 @@ impl<M: StateMachine> Cluster<'_, M> {
     }
 }
 
-fn apply_first_command<M: StateMachine>(machine: &mut M, job: &ApplyJob) {
+fn apply_first_command(machine: &mut AnyMachine, job: &ApplyJob) {
     machine.apply(&Batch {
         through: applied_position(job.through),
         commands: &job.commands[..1],

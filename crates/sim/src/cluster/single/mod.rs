@@ -8,9 +8,10 @@ pub(crate) mod step;
 
 use crate::cluster::disk::SimDisk;
 use crate::engine::clock::WorldTime;
+use crate::erased::AnyMachine;
 use bytes::Bytes;
 use driftless_node::log::{Log, SnapshotMeta};
-use driftless_node::machine::{Snapshot, StateMachine};
+use driftless_node::machine::Snapshot;
 use driftless_node::raft::{GroupId, Index};
 use driftless_node::{
     ApplyJob, ComparisonJob, LogDone, LogJob, Node, SnapshotDone, SnapshotJob, SnapshotPort,
@@ -22,10 +23,10 @@ use std::collections::VecDeque;
 pub(crate) const GROUP: GroupId = GroupId(1);
 
 /// The node of a single member, and the work that it has requested.
-pub(crate) struct SingleMember<M: StateMachine> {
+pub(crate) struct SingleMember {
     pub(crate) node: Node,
     pub(crate) log: Log<SimDisk>,
-    pub(crate) machine: M,
+    pub(crate) machine: AnyMachine,
     snapshots: SnapshotPort<SimDisk>,
     /// Number of commands that the machine has applied.
     applied: usize,
@@ -48,7 +49,7 @@ enum SnapshotWork {
     Other(SnapshotJob),
 }
 
-impl<M: StateMachine> SingleMember<M> {
+impl SingleMember {
     pub(super) fn has_disk_work(&self) -> bool {
         !(self.snapshot_queue.is_empty() && self.log_queue.is_empty() && self.log_batch.is_empty())
     }

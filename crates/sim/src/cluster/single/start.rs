@@ -4,8 +4,8 @@ use crate::cluster::Cluster;
 use crate::cluster::running::Program;
 use crate::cluster::single::{GROUP, SingleMember};
 use crate::cluster::start::{Start, StartFailure};
+use crate::erased::AnyWorkload;
 use crate::property::{Breach, Property};
-use crate::workload::Workload;
 use driftless_node::SnapshotPort;
 use driftless_node::internal::{enable_comparisons, new_node};
 use driftless_node::log::{OpenError, Opened, SnapshotStore};
@@ -13,12 +13,12 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::Index;
 use std::collections::VecDeque;
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     pub(in crate::cluster) fn start_single(
         &mut self,
         start: &mut Start,
-        workload: &mut impl Workload<M>,
-    ) -> Result<Program<M>, StartFailure> {
+        workload: &mut dyn AnyWorkload,
+    ) -> Result<Program, StartFailure> {
         let id = start.process.member;
         let disk = self.members[&id].disk.clone();
         let mut opened = self.open_log(id, disk.clone())?;
@@ -40,7 +40,7 @@ impl<M: StateMachine> Cluster<'_, M> {
         let mut node = new_node(options, identity, recovered, known, &durable, moment)
             .map_err(|error| self.node_failure(id, &error))?;
         node.set_machine_version(machine.newest_version());
-        node.set_frees_space(M::frees_space);
+        node.set_frees_space(machine.frees_space);
         node.observe_machine(&machine, &mut Vec::new());
         if let Some(failure) = machine.failure() {
             return Err(Breach(Property::Starts, format!("member {id}: {}", failure.why)).into());

@@ -4,10 +4,9 @@ use crate::cluster::Cluster;
 use crate::engine::clock::wall_clock;
 use crate::engine::network::Process;
 use crate::observer::StepInput;
-use driftless_node::machine::StateMachine;
 use driftless_node::{Action, Event, SnapshotDone};
 
-impl<M: StateMachine> Cluster<'_, M> {
+impl Cluster<'_> {
     /// Passes an event to the node of a running process, and returns the node's actions.
     pub(crate) fn step_node(&mut self, process: Process, event: Event) -> Vec<Action> {
         let now = self.now;

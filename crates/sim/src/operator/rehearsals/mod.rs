@@ -16,7 +16,6 @@ use driftless_host::internal::{BackupFile, Command, Files, Import, MemberEvent, 
 use driftless_node::codec::Versions;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Options};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Position};
 use spare_hosts::{SpareHosts, failed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,10 +27,7 @@ const IMPORTED: GroupId = GroupId(1_000_000);
 const IMPORTED_STATE: &[u8] = b"an exported state";
 
 /// Restores `file` on some hosts, with their old name and addresses. The other hosts start with their old disks.
-pub(super) fn rehearse_restore(
-    cluster: &mut Cluster<'_, impl StateMachine>,
-    file: Vec<u8>,
-) -> Check {
+pub(super) fn rehearse_restore(cluster: &mut Cluster<'_>, file: Vec<u8>) -> Check {
     let mut random = cluster.random.split();
     let mut old: Vec<NodeId> = cluster.committed.iter().collect();
     let count = random.between(1, old.len().min(3) as u64);
@@ -120,7 +116,7 @@ fn import(hosts: &mut SpareHosts, on: &BTreeSet<NodeId>, random: &mut Random) ->
 
 /// Runs `recover-groups` as if all hosts lost power now, and only a bare majority of them returned. Their logs differ
 /// as the faults have left them.
-pub(super) fn rehearse_recovery(cluster: &mut Cluster<'_, impl StateMachine>) -> Check {
+pub(super) fn rehearse_recovery(cluster: &mut Cluster<'_>) -> Check {
     let mut random = cluster.random.split();
     let is_intact = |id: &NodeId| {
         let member = &cluster.members[id];
