@@ -1,5 +1,5 @@
 //! Checks the first commands of the README, which a new user runs. CI runs the test command, which
-//! shares one build with the commands of the program.
+//! shares one build with the other commands.
 
 use crate::workspace::Workspace;
 use crate::{Failure, Findings};
@@ -10,17 +10,23 @@ const TEST_COMMAND: &str = "cargo test --workspace";
 
 /// The first commands, in this order: one for each product, and the tests.
 const EXPECTED: [&str; 4] =
-    ["cargo run -- up", "cargo run -p failover", "cargo run -- play", TEST_COMMAND];
+    ["cargo run -- up", "cargo run --bin failover", "cargo run -- play", TEST_COMMAND];
 
 /// Checks README.md, and that CI runs the test command that it names.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let mut findings = check_commands(&workspace.read("README.md")?);
     let runs = workspace.read(".ci/run")?;
-    if !runs.lines().any(|line| line.trim_end().ends_with(TEST_COMMAND)) {
+    if !runs.lines().any(|line| line.trim().trim_end_matches(" --no-fail-fast") == TEST_COMMAND) {
         findings.push(format!(".ci/run: must run the README's `{TEST_COMMAND}`"));
     }
+
+    // With `--bin`, Cargo chooses a program among the default members, and keeps the features of them all.
+    let of_programs = features(workspace, &["--edges=normal,build"])?;
+    if !of_programs.iter().any(|package| package.starts_with("failover ")) {
+        findings.push("Cargo.toml: the README needs `failover` as a default member".to_owned());
+    }
     let of_tests = features(workspace, &["--workspace", "--edges=normal,build,dev"])?;
-    for package in features(workspace, &["--edges=normal,build"])?.difference(&of_tests) {
+    for package in of_programs.difference(&of_tests) {
         findings.push(format!(
             "crates/workspace-hack/Cargo.toml: add the features that the tests enable beyond {package}"
         ));
@@ -78,7 +84,7 @@ mod tests {
 
     #[test]
     fn the_first_commands_are_checked() {
-        let good = "# x\n```sh\ncargo run -- up   # three nodes\ncargo run -p failover\n```\n\
+        let good = "# x\n```sh\ncargo run -- up   # three nodes\ncargo run --bin failover\n```\n\
                     ```rust\nfn main() {}\n```\n```sh\ncargo run -- play\ncargo test --workspace\n```\n";
         assert_eq!(check_commands(good), Vec::<String>::new());
         assert_eq!(check_commands("").len(), 4);

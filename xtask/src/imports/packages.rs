@@ -266,6 +266,6 @@ const DEVELOPMENT: &[PackageRule] = &[
         name: "workspace-hack",
         folder: "crates/workspace-hack",
         what: "no code: lets `cargo run` and `cargo test` share one build; not published",
-        imports: &["driftless-tls"],
+        imports: &["driftless-server", "driftless-tls"],
     },
 ];

@@ -167,7 +167,13 @@ fn with_panic_abort_bad_requests_are_refused_and_apply_names_its_entry() {
     let directory = tempfile::tempdir().unwrap();
     let output = std::process::Command::new(env!("CARGO"))
         .args(["run", "--quiet", "--package=driftless", "--example=aborting"])
-        .args(["--config=profile.dev.panic='abort'", "--target-dir"])
+        // The profile `dev` would optimise some packages.
+        .args([
+            "--release",
+            "--config=profile.release.opt-level=0",
+            "--config=profile.release.lto='off'",
+        ])
+        .args(["--config=profile.release.panic='abort'", "--target-dir"])
         .arg(concat!(env!("CARGO_TARGET_TMPDIR"), "/aborting"))
         .arg("--")
         .arg(directory.path())
