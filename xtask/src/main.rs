@@ -73,7 +73,8 @@ Development commands of this workspace.
                                     builds an earlier release (by default each one), and
                                     upgrades its members to this version under load, in 20 ROUNDS;
                                     then the same once for applications on the library
-  cargo xtask upgrade --build       only builds the earlier releases
+  cargo xtask upgrade --build [COMMIT]
+                                    only builds an earlier release (by default each one)
 ";
 
 /// The problems that a command has found. Empty if there are none.
@@ -147,6 +148,10 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         ["tidy"] => tidy::check(&workspace)?,
         ["upgrade"] => upgrade::run(&workspace, None, "20")?,
         ["upgrade", "--build"] => upgrade::build_all(&workspace)?,
+        ["upgrade", "--build", release] => {
+            upgrade::build_if_missing(&workspace, release)?;
+            Findings::new()
+        }
         ["upgrade", rounds] => upgrade::run(&workspace, None, rounds)?,
         ["upgrade", rounds, release] => upgrade::run(&workspace, Some(release), rounds)?,
         _ => return Ok(None),

@@ -44,7 +44,8 @@ pub(crate) fn build_all(workspace: &Workspace) -> Result<Findings, Failure> {
     Ok(vec![])
 }
 
-fn build_if_missing(workspace: &Workspace, release: &str) -> Result<(), Failure> {
+/// Builds the programs of one release, unless they exist.
+pub(crate) fn build_if_missing(workspace: &Workspace, release: &str) -> Result<(), Failure> {
     let programs = PROGRAMS.map(|name| program_of(workspace, name, release));
     let typed = typed_program_of(workspace, release)?;
     if programs.iter().chain(&typed).any(|program| !program.exists()) {
@@ -100,8 +101,8 @@ fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
     Ok(names.filter_map(|name| Some(name.strip_suffix(".tar.gz")?.to_owned())).collect())
 }
 
-/// Builds the programs of `release`, and the typed example as `typed`. It uses the target folder and
-/// the settings for dependencies of this version, so that those are not compiled again.
+/// Builds the programs of `release`, and the typed example as `typed`. It shares the compiled
+/// dependencies of this version, but must not replace its programs, which a test may be running.
 fn build(workspace: &Workspace, release: &str, typed: Option<&Path>) -> Result<(), Failure> {
     let sources = workspace.target().join("upgrade/source");
     release::unpack_for_build(workspace, release, &sources)?;
@@ -112,18 +113,19 @@ fn build(workspace: &Workspace, release: &str, typed: Option<&Path>) -> Result<(
         fs::copy(workspace.path(&typed_source()), sources.join(typed_source()))?;
         cargo.args(["--package", "driftless", "--bins", "--example", TYPED_EXAMPLE]);
     }
-    cargo.current_dir(&sources);
-    if !cargo.env("CARGO_TARGET_DIR", workspace.target()).status()?.success() {
+
+    // Before 1.91, Cargo ignores the build directory, and compiles the dependencies again.
+    let output = workspace.target().join("upgrade/output");
+    cargo.env("CARGO_TARGET_DIR", &output).env("CARGO_BUILD_BUILD_DIR", workspace.target());
+    if !cargo.current_dir(&sources).status()?.success() {
         return Err(format!("{} does not build", sources.display()).into());
     }
+
     for name in PROGRAMS {
-        fs::copy(
-            workspace.target().join("debug").join(name),
-            program_of(workspace, name, release),
-        )?;
+        fs::copy(output.join("debug").join(name), program_of(workspace, name, release))?;
     }
     if let Some(typed) = typed {
-        fs::copy(workspace.target().join("debug/examples").join(TYPED_EXAMPLE), typed)?;
+        fs::copy(output.join("debug/examples").join(TYPED_EXAMPLE), typed)?;
     }
     Ok(())
 }

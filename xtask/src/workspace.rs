@@ -37,11 +37,11 @@ impl Workspace {
         self.root.join(std::env::var_os("CARGO_TARGET_DIR").unwrap_or("target".into()))
     }
 
-    /// Builds the `driftless` command, and returns its path. With the tests, the features of the
+    /// Builds the `driftless` command, and returns its path. With the examples, the features of the
     /// dependencies are those of `cargo test`, so that nothing is compiled twice.
     pub(crate) fn build_program(&self) -> Result<PathBuf, Failure> {
         let mut cargo = std::process::Command::new(env!("CARGO"));
-        cargo.args(["build", "--workspace", "--bins", "--tests", "--examples"]);
+        cargo.args(["build", "--workspace", "--bins", "--examples"]);
         cargo.current_dir(&self.root);
         if !cargo.status()?.success() {
             return Err("the workspace does not build".into());
