@@ -130,7 +130,7 @@ func visit(t *testing.T, url string, visitors []visitor) *site {
 	s := &site{t: t, address: strings.TrimPrefix(url, "http://"), revisionsByKey: map[string][]int64{},
 		answered: map[string]bool{}, failure: map[string]string{},
 		link: &throttle{bytesPerSecond: float64(*slowClients**listBytes/3) / linkTime.Seconds()}}
-	s.client, s.proxy = connectTo(t, s.address), startProxy(t, s.address)
+	s.client, s.proxy = connectTo(t, s.address), startProxy(t, s.address, visitors)
 	s.listedKeys = s.fill("listed/")
 	for _, v := range visitors {
 		if v.call == "deletion" {
@@ -196,17 +196,30 @@ func (s *site) record(call string, began time.Time, err error) {
 }
 
 // startProxy returns the address of haproxy, which carries the calls of all its clients with gRPC on one connection.
-func startProxy(t *testing.T, server string) string {
+//
+// haproxy 2.6.12 closes that connection if trailers have to wait while its receive buffer is full (its issue 2382).
+// So the buffer has twice the size of the flow-control windows of all calls, and never fills.
+func startProxy(t *testing.T, server string, visitors []visitor) string {
+	const windowBytes = 16 << 10
+	calls := 1 // The probes make one call at a time.
+	for _, v := range visitors {
+		if v.route == "proxy" && v.protocol == "gRPC" {
+			calls++
+		}
+	}
+
 	address, file := fmt.Sprint("127.0.0.1:", freePorts(t, 1)[0]), filepath.Join(t.TempDir(), "haproxy.cfg")
 	assume(os.WriteFile(file, fmt.Appendf(nil, `global
   nbthread 1
+  tune.h2.initial-window-size %[3]d
+  tune.bufsize %[4]d
 defaults
   mode http
   timeout connect 10s
   timeout client 10m
   timeout server 10m
 frontend clients
-  bind %s
+  bind %[1]s
   use_backend grpc if { req.hdr(content-type) -m beg application/grpc }
   default_backend json
 backend grpc
@@ -214,7 +227,7 @@ backend grpc
   server member %[2]s proto h2
 backend json
   server member %[2]s
-`, address, server), 0o600))
+`, address, server, windowBytes, 2*calls*windowBytes), 0o600))
 	c := newCluster(t)
 	c.members = []*member{{command: []string{"haproxy", "-db", "-f", file}, log: filepath.Join(c.dir, "haproxy.log")}}
 	c.start(c.members[0])
