@@ -1,4 +1,4 @@
-# Runs .ci/run, builds with the oldest supported compiler, and runs the tests on other systems.
+# Runs the parts of .ci/run, builds with the oldest supported compiler, and runs the tests on other systems.
 name: CI
 
 on:
@@ -15,6 +15,10 @@ concurrency:
 
 jobs:
   checks:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [default, consensus, processes, clients, compatibility, delivery]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The tests of the packages start systemd and containers, and need root.
@@ -45,9 +49,9 @@ jobs:
           path: |
             ~/.cache/driftless-ci
             ~/.cache/go-build
-          key: ci-${{ github.sha }}
-          restore-keys: ci-
-      - run: .ci/run
+          key: ci-${{ matrix.part }}-${{ github.sha }}
+          restore-keys: ci-${{ matrix.part }}-
+      - run: .ci/run ${{ matrix.part }}
 
   oldest-compiler:
     runs-on: ubuntu-24.04

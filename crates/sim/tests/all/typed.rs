@@ -7,8 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// One object with timers, and with a mistake if a command asks for it. The simulator is compiled again for each
-/// application, so all tests share this one.
+/// One object with timers, and with a mistake if a command asks for it.
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Queue {
     jobs: VecDeque<u64>,
