@@ -172,6 +172,7 @@ fn with_panic_abort_bad_requests_are_refused_and_apply_names_its_entry() {
             "--release",
             "--config=profile.release.opt-level=0",
             "--config=profile.release.lto='off'",
+            "--config=profile.release.debug-assertions=true",
         ])
         .args(["--config=profile.release.panic='abort'", "--target-dir"])
         .arg(concat!(env!("CARGO_TARGET_TMPDIR"), "/aborting"))
