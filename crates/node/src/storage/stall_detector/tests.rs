@@ -11,7 +11,7 @@ fn a_disk_is_stalled_until_it_responds() {
     assert_eq!(detector.deadline(Role::Follower), Some(Time(10_500)));
     assert_eq!(detector.update(Time(10_499)), None);
     assert_eq!(detector.update(Time(10_500)), Some(true));
-    assert!(detector.gives_up(Time(10_500), Role::Follower, |_| AtFollowers::Unsent));
+    assert!(detector.gives_up(Time(10_500), Role::Follower, |_| AtFollowers::Storable));
     assert_eq!(
         (detector.deadline(Role::Follower), detector.update(Time(10_600))),
         (None, None),
@@ -38,7 +38,7 @@ fn a_leader_gives_up_only_for_a_follower_that_keeps_up_or_needs_its_entries() {
             })
         })
     };
-    let gives_up_at = |stored: &dyn Fn(u64) -> u64| gives_up_if(AtFollowers::Sent, stored);
+    let gives_up_at = |stored: &dyn Fn(u64) -> u64| gives_up_if(AtFollowers::Blocked, stored);
     assert_eq!(gives_up_at(&|now| now), Some(500));
     assert_eq!(
         gives_up_at(&|now| now.saturating_sub(125)),
@@ -46,7 +46,7 @@ fn a_leader_gives_up_only_for_a_follower_that_keeps_up_or_needs_its_entries() {
         "the follower is slow too"
     );
     assert_eq!(gives_up_at(&|_| 1), None, "the follower has stalled a moment later");
-    assert_eq!(gives_up_if(AtFollowers::Unsent, &|_| 1), Some(5_000), "it needs this disk");
+    assert_eq!(gives_up_if(AtFollowers::Storable, &|_| 1), Some(5_000), "it needs this disk");
     assert_eq!(gives_up_at(&|now| if now < 1_000 { 0 } else { now }), Some(1_375));
 }
 
