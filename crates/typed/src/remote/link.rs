@@ -147,7 +147,9 @@ impl Link {
             self.send(now, PROBE, Request::Position, Time(u64::MAX));
         } else if is_due {
             let why = if self.welcome().is_some() { "no answer in time" } else { "it is silent" };
-            self.wait_us = self.wait_us.saturating_mul(1 + u64::from(self.welcome().is_some()));
+            if self.welcome().is_some() && self.member_wait_us() == self.wait_us {
+                self.wait_us = self.wait_us.saturating_mul(2);
+            }
             self.leave(now, unavailable(why, false), outcomes);
         }
         if self.connection.is_some() || self.deadline(is_needed).is_none_or(|at| now < at) {
@@ -175,6 +177,12 @@ impl Link {
         });
     }
 
+    /// How long the current member may wait for the cluster. A slow cluster is slow at its leader too, so a member
+    /// that may be broken or cut off must not hold the client for long.
+    fn member_wait_us(&self) -> u64 {
+        if self.route.is_doubtful { self.wait_us.min(2 * WAIT_US) } else { self.wait_us }
+    }
+
     /// Sends a request, after the welcome. Returns whether `deadline` limits the member's wait.
     pub(super) fn send(
         &mut self,
@@ -183,22 +191,23 @@ impl Link {
         request: Request<'_>,
         deadline: Time,
     ) -> bool {
+        let member_wait_us = self.member_wait_us();
         let it = self.connection.as_mut().expect("a member has sent its welcome");
         let bytes = (!matches!(request, Request::Wait(..))).then_some(request.value().len());
         if it.window.is_empty() {
-            it.expires_at = now.after(self.wait_us.saturating_add(GRACE_US));
+            it.expires_at = now.after(member_wait_us.saturating_add(GRACE_US));
         }
         if it.attempts.is_empty() || bytes.is_some() {
             it.probe_at = now.after(PROBE_US);
         }
         // The member says why it has no result, if its wait ends before the deadline.
-        let wait_us = self.wait_us.min(deadline.since(now) / 10 * 9);
+        let wait_us = member_wait_us.min(deadline.since(now) / 10 * 9);
         bytes.inspect(|bytes| it.window.add(*bytes));
         let query_deadline = matches!(request, Request::Query(_)).then_some(deadline);
         let attempt = Attempt { call, bytes, sent_at: now, wait_us, query_deadline };
         let number = it.attempts.insert(attempt) as u32;
         Frame::put(&mut it.output, number, |out| request.put(Duration::from_micros(wait_us), out));
-        wait_us < self.wait_us
+        wait_us < member_wait_us
     }
 
     /// Bytes have arrived on the connection.

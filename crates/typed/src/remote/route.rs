@@ -19,6 +19,8 @@ pub(super) struct Route {
     rounds: u64,
     /// The leader that a follower has named during this choice.
     leader: Option<String>,
+    /// Whether the chosen member knows no leader, or follows the member that the client has just left.
+    pub(super) is_doubtful: bool,
     /// The last error of each address during this choice.
     errors: Vec<(String, CallError)>,
 }
@@ -84,6 +86,7 @@ impl Route {
             self.round = std::iter::once(address.clone()).chain(self.last.clone()).collect();
             return false;
         }
+        self.is_doubtful = leader.is_none() && welcome.leader != Some(welcome.member);
         self.left = Some(welcome.member);
         self.end_choice();
         true
