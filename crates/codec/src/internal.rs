@@ -1,7 +1,7 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
 pub use crate::host_frame::{HostFrame, HostHeartbeat};
-pub use crate::peer_message::{ApplyProbe, PeerMessage, SnapshotClaim};
+pub use crate::peer_message::{ApplyProbe, Fitness, PeerMessage, SnapshotClaim};
 
 use crate::record::{Content, Salt, Stamp, encode_with_notes};
 

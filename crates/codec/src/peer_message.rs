@@ -3,14 +3,14 @@
 //! [`PeerFrame`] is released and exhaustive, so later messages are variants of [`PeerMessage`]. A new message gets
 //! its own kind of frame. `PeerFrame` has the kinds 1 to 17, and the kinds of hosts begin at 128.
 //!
-//! Released members expect six messages inside other frames. Only this module knows that encoding:
+//! Seven messages travel inside other frames. Only this module knows that encoding:
 //!
 //! | message | frame |
 //! |---|---|
-//! | the two [`ApplyProbe`]s and the three [`SnapshotClaim`]s | a `ChangeAnswer` with a reserved request number |
+//! | the two [`ApplyProbe`]s, the three [`SnapshotClaim`]s and [`Fitness`] | a `ChangeAnswer` with a reserved request number |
 //! | [`PeerMessage::DiskFull`] | a `ForwardRefused` without commands |
 //!
-//! These six need no [`Version`](crate::Version), because every release ignores an answer that it does not wait for.
+//! These seven need no [`Version`](crate::Version), because every release ignores an answer that it does not wait for.
 
 use crate::frame::{ForwardRefusal, FrameError, PeerFrame};
 use crate::frame_encoding::decode_frame;
@@ -22,6 +22,8 @@ const APPLY_CONFIRMATION: u64 = u64::from_le_bytes(*b"applied!");
 const CLAIM_SAVING: u64 = u64::from_le_bytes(*b"snapsave");
 const CLAIM_WAITING: u64 = u64::from_le_bytes(*b"snapwait");
 const CLAIM_NONE: u64 = u64::from_le_bytes(*b"snapnone");
+const FIT: u64 = u64::from_le_bytes(*b"lead yes");
+const UNFIT: u64 = u64::from_le_bytes(*b"lead not");
 
 /// A message from one member to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,6 +37,17 @@ pub enum PeerMessage {
     SnapshotClaim(SnapshotClaim),
     /// The sender's disk is full, so it may have discarded entries of the receiver.
     DiskFull,
+    /// The sender says how well it would lead. That holds until its next such message, or its next link.
+    Fitness(Fitness),
+}
+
+/// How well a member would lead. A member that announces nothing has the default.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Fitness {
+    /// Whether its disk or its state machine has a problem.
+    pub is_unfit: bool,
+    /// Its election rank.
+    pub rank: u32,
 }
 
 /// A message about the last entry of the leader's batch.
@@ -69,6 +82,9 @@ impl PeerMessage {
             Self::SnapshotClaim(SnapshotClaim::Saving) => reserved(CLAIM_SAVING, Index(0)),
             Self::SnapshotClaim(SnapshotClaim::Waiting(newest)) => reserved(CLAIM_WAITING, *newest),
             Self::SnapshotClaim(SnapshotClaim::None) => reserved(CLAIM_NONE, Index(0)),
+            Self::Fitness(Fitness { is_unfit, rank }) => {
+                reserved(if *is_unfit { UNFIT } else { FIT }, Index(u64::from(*rank)))
+            }
             Self::DiskFull => {
                 let refusal = ForwardRefusal::DiskFull;
                 PeerFrame::ForwardRefused { refusal, sequences: Vec::new() }.encode(group)
@@ -92,6 +108,10 @@ impl PeerMessage {
                 (CLAIM_SAVING, _) => Self::SnapshotClaim(SnapshotClaim::Saving),
                 (CLAIM_WAITING, Ok(newest)) => Self::SnapshotClaim(SnapshotClaim::Waiting(newest)),
                 (CLAIM_NONE, _) => Self::SnapshotClaim(SnapshotClaim::None),
+                (FIT | UNFIT, Ok(Index(rank))) => {
+                    let rank = u32::try_from(rank).unwrap_or(u32::MAX);
+                    Self::Fitness(Fitness { is_unfit: request == UNFIT, rank })
+                }
                 _ => Self::Frame(frame),
             },
             PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences }

@@ -230,6 +230,7 @@ pub mod internal {
     pub use crate::builder::without_admin_socket;
     pub use crate::host::recover_hosts;
     pub use crate::metrics_text::MetricsText;
+    pub use crate::operations::leave::successors;
 }
 
 /// The log target of changes of the leader.

@@ -88,7 +88,9 @@ pub mod internal {
         IdleRun, LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Stored, StoredMember,
     };
     pub use crate::machine::{Machine, erased, erased_with};
-    pub use crate::port::{Factory, HostAction, HostEvent, Import, MemberEvent, Settings};
+    pub use crate::port::{
+        Factory, HostAction, HostEvent, Import, MemberEvent, Settings, WAKING_MAX,
+    };
     pub use crate::report::{HostReport, MachineRange};
     pub use crate::summary::{name_groups, name_hosts, summarise};
     pub use crate::survey::{Health, MovePlan, Moves, NewGroups, RecoveryPlan, Survey};

@@ -17,6 +17,9 @@ use driftless_node::{
 use std::any::Any;
 use std::sync::Arc;
 
+/// The value of [`Settings::waking_max`] in real hosts.
+pub const WAKING_MAX: usize = 256;
+
 /// Creates the state machine for a member of a group. `None`: the program has none for the group.
 pub type Factory = Arc<dyn Fn(GroupId, NodeId) -> Option<Box<dyn Machine>> + Send + Sync>;
 

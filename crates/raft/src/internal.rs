@@ -1,9 +1,13 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
+pub use crate::learner_rounds::LearnerRounds;
+
 use crate::message::Message;
 use crate::raft::Raft;
+use crate::roles::RoleState;
 use crate::rpc::is_well_formed;
 use crate::types::{NodeId, Promotion, Round, Time};
+use alloc::vec::Vec;
 
 /// Sets the peers that the driver can send to. A leader then quiesces without the others, so the driver
 /// must end the quiescence when it reaches one of them.
@@ -14,6 +18,25 @@ pub fn set_connected(raft: &mut Raft, peers: impl Iterator<Item = NodeId>) {
 /// Sets the peers whose programs are too old to apply the log. They are about to stop, so only a forced change promotes them.
 pub fn set_too_old(raft: &mut Raft, peers: impl Iterator<Item = NodeId>) {
     raft.server.too_old = peers.collect();
+}
+
+/// Sets the order in which this leader prefers its successors, if it steps down without a named target.
+pub fn set_successors(raft: &mut Raft, successors: Vec<NodeId>) {
+    if let RoleState::Leader(leader) = &mut raft.role {
+        leader.successors = successors;
+    }
+}
+
+/// Makes this leader step down with the next [`Input::Wake`](crate::Input::Wake). It may be elected again.
+pub fn resign(raft: &mut Raft) {
+    if let RoleState::Leader(leader) = &mut raft.role {
+        leader.resigns = true;
+    }
+}
+
+/// Whether this member follows a leader that has quiesced, and so expects no heartbeats.
+pub fn is_quiesced_follower(raft: &Raft) -> bool {
+    matches!(&raft.role, RoleState::Follower(follower) if follower.is_quiesced)
 }
 
 /// Sets which learners a leader promotes by itself.

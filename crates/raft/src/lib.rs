@@ -126,6 +126,7 @@ mod former_names;
 pub mod input;
 #[doc(hidden)]
 pub mod internal;
+mod learner_rounds;
 pub mod log_terms;
 pub mod membership;
 pub mod message;

@@ -1,6 +1,7 @@
 //! The progress of a follower as its leader sees it ("volatile state on leaders", Figure 2), and
 //! the flow control for it (thesis §10.2).
 
+use crate::learner_rounds::LearnerRounds;
 use crate::types::{Index, NodeId, Position, Round, Time};
 use alloc::collections::VecDeque;
 
@@ -48,6 +49,8 @@ pub struct Progress {
     /// it makes progress, and then the leader itself. `None` if no member has begun to since
     /// the follower last kept up.
     pub(crate) snapshot_sender: Option<NodeId>,
+    /// For a learner: how closely it follows the committed entries.
+    pub(crate) rounds: LearnerRounds,
 }
 
 /// How a leader sends entries to a follower.
@@ -149,6 +152,7 @@ impl Progress {
             partial: None,
             snapshot_lag: 0,
             snapshot_sender: None,
+            rounds: LearnerRounds::default(),
         }
     }
 

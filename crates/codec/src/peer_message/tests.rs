@@ -25,6 +25,9 @@ fn messages_inside_other_frames_keep_their_released_bytes() {
     check(claim(SnapshotClaim::Saving), 10, b"snapsave\0\0\0\0\0\0\0\0\0");
     check(claim(SnapshotClaim::Waiting(index)), 10, b"snapwait\0\x02\x01\0\0\0\0\0\0");
     check(claim(SnapshotClaim::None), 10, b"snapnone\0\0\0\0\0\0\0\0\0");
+    let fitness = PeerMessage::Fitness;
+    check(fitness(Fitness { is_unfit: false, rank: 3 }), 10, b"lead yes\0\x03\0\0\0\0\0\0\0");
+    check(fitness(Fitness { is_unfit: true, rank: 0 }), 10, b"lead not\0\0\0\0\0\0\0\0\0");
     check(PeerMessage::DiskFull, 6, b"\x03\0\0\0\0");
 }
 

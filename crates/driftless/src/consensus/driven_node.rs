@@ -48,6 +48,10 @@ pub(crate) trait DrivenNode: Send + 'static {
     fn followers(&self) -> impl Iterator<Item = Follower> {
         std::iter::empty()
     }
+    /// The voters to which this leader would hand over, the best first.
+    fn successors(&self, _now: Time) -> impl Iterator<Item = NodeId> {
+        std::iter::empty()
+    }
     /// The latest changes of leader, oldest first.
     fn elections(&self) -> Vec<Election> {
         Vec::new()
@@ -142,6 +146,10 @@ impl DrivenNode for Node {
             lag: self.raft().last().index.0.saturating_sub(progress.match_index().0),
             is_connected: Node::reached(self).contains_key(&id),
         })
+    }
+
+    fn successors(&self, now: Time) -> impl Iterator<Item = NodeId> {
+        driftless_node::internal::successors(self, now)
     }
 
     fn elections(&self) -> Vec<Election> {

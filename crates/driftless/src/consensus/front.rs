@@ -118,7 +118,7 @@ impl Front {
             self.counters.reads_by_lease.store(node.reads_by_lease(), Relaxed);
         }
         let changed = std::mem::take(&mut self.status_changed);
-        self.publishers.set_role(node, &status);
+        self.publishers.set_role(node, &status, now);
         let election = if changed { self.publishers.set_elections(node) } else { None };
         self.publishers.status.send_if_modified(|current| {
             if changed {

@@ -21,4 +21,6 @@ pub struct Follower {
 pub(crate) struct Leadership {
     pub(crate) term: Term,
     pub(crate) followers: Vec<Follower>,
+    /// The voters to which it would hand over, the best first.
+    pub(crate) successors: Vec<NodeId>,
 }

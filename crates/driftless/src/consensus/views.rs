@@ -72,27 +72,33 @@ pub(crate) fn publish_change<T: PartialEq>(publisher: &watch::Sender<T>, value: 
 
 impl StatusPublishers {
     /// Publishes the term and, on a leader, the progress of the followers.
-    pub(crate) fn set_role(&mut self, node: &impl DrivenNode, status: &Status) {
+    pub(crate) fn set_role(&mut self, node: &impl DrivenNode, status: &Status, now: Time) {
         let role = (status.role, status.term);
         let is_new = self.last_role.replace(role) != Some(role);
         if is_new {
             self.term.store(status.term.0, Relaxed);
         }
         if is_new || status.role == Role::Leader {
-            self.set_leadership(node, status);
+            self.set_leadership(node, status, now);
         }
     }
 
-    fn set_leadership(&self, node: &impl DrivenNode, status: &Status) {
+    fn set_leadership(&self, node: &impl DrivenNode, status: &Status, now: Time) {
         let term = (status.role == Role::Leader).then_some(status.term);
         self.leadership.send_if_modified(|current| {
             let changed = current.as_ref().map(|leadership| leadership.term) != term;
             if changed {
-                *current = term.map(|term| Leadership { term, followers: Vec::new() });
+                *current = term.map(|term| Leadership {
+                    term,
+                    followers: Vec::new(),
+                    successors: Vec::new(),
+                });
             }
-            if let Some(Leadership { followers, .. }) = current {
+            if let Some(Leadership { followers, successors, .. }) = current {
                 followers.clear();
                 followers.extend(node.followers());
+                successors.clear();
+                successors.extend(node.successors(now));
             }
             changed
         });

@@ -22,7 +22,7 @@ use crate::running::catch_panic;
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot_thread::{CancelOnDrop, ThrottledSnapshot};
 use crate::typed::port::{BoundPort, PortThread};
-use driftless_host::internal::{Files, HostCore, LogPort, Settings, Stored};
+use driftless_host::internal::{Files, HostCore, LogPort, Settings, Stored, WAKING_MAX};
 use driftless_node::internal::MemberOptions;
 use driftless_node::raft::Moment;
 use std::net::SocketAddr;
@@ -30,9 +30,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
-
-/// How many idle groups may elect a leader or connect at once.
-const WAKING_MAX: usize = 256;
 
 /// The settings, the data and the ports of a host, as its builder has prepared them.
 pub(crate) struct HostParts {

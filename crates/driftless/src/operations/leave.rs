@@ -1,9 +1,9 @@
 //! Leaving the cluster in order.
 
 use crate::handle::Handle;
+use driftless_node::RequestError;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{ChangeRefusal, NodeId};
-use driftless_node::{MemberKind, RequestError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -54,19 +54,19 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 
-    /// As leader: transfers leadership to the voter that lags least, or else to another voter. Returns
-    /// whether one has taken over.
+    /// As leader: transfers leadership to the best successor that accepts it. Returns whether one has taken over.
     pub(crate) async fn hand_over(&self, deadline: Instant) -> bool {
-        let members = self.members().members;
-        let is_voter = |id| members.get(&id).is_some_and(|it| it.kind == MemberKind::Voter);
-        let mut candidates = self.followers().unwrap_or_default();
-        candidates.retain(|follower| follower.is_connected && is_voter(follower.id));
-        candidates.sort_by_key(|follower| follower.lag);
-        for candidate in candidates {
-            if self.transfer_leadership(candidate.id, deadline).await.is_ok() {
+        for successor in successors(self) {
+            if self.transfer_leadership(successor, deadline).await.is_ok() {
                 return true;
             }
         }
         false
     }
+}
+
+/// The voters to which `leader` would hand over, the best first. There are none if it does not lead.
+pub fn successors<M: StateMachine>(leader: &Handle<M>) -> Vec<NodeId> {
+    let leadership = leader.shared.views.leadership.borrow();
+    leadership.as_ref().map(|leadership| leadership.successors.clone()).unwrap_or_default()
 }

@@ -3,6 +3,6 @@
 
 pub(crate) mod join;
 mod leadership;
-mod leave;
+pub(crate) mod leave;
 pub(crate) mod prometheus;
 pub(crate) mod snapshots;

@@ -4,6 +4,7 @@
 use crate::directory::{DIRECTORY, host_of};
 use crate::random::mix;
 use crate::shared::{OWN_TOKENS, Shared};
+use driftless_node::internal::SharedNode;
 use driftless_node::raft::{GroupId, NodeId, Role, Term, Time};
 use driftless_node::{Answer, ClientRequest, Node, RequestToken};
 
@@ -44,7 +45,7 @@ impl Balancer {
         if self.group == DIRECTORY || node.raft().role() != Role::Leader {
             return;
         }
-        if self.preferred(node) != Some(node.raft().id()) {
+        if preferred(node) != Some(node.raft().id()) {
             let timeouts = BALANCE_AFTER_TIMEOUTS << self.attempts.min(ATTEMPTS_MAX);
             self.stage =
                 Stage::PlannedAt(shared.now.after(timeouts * shared.election_timeout_us()));
@@ -110,7 +111,7 @@ impl Balancer {
         }
         assert_ne!(self.group, DIRECTORY, "the directory has no preferred leader");
         self.stage = Stage::Idle;
-        let preferred = self.preferred(node)?;
+        let preferred = preferred(node)?;
         if preferred == node.raft().id() {
             return None;
         }
@@ -118,15 +119,20 @@ impl Balancer {
         let deadline = shared.now.after(shared.election_timeout_us());
         Some(ClientRequest::Transfer { token: TRANSFER_TOKEN, to: preferred, deadline })
     }
-
-    fn preferred(&self, node: &Node) -> Option<NodeId> {
-        ranked_voters(self.group, node).first().copied()
-    }
 }
 
-/// The voters that may lead and that `node` reaches, with the preferred voter first. All members derive the
-/// same order from the IDs (rendezvous hashing), so the groups of a failed host spread evenly too.
-pub(super) fn ranked_voters(group: GroupId, node: &Node) -> Vec<NodeId> {
+/// The order of the voters of one election rank. All members derive it from the IDs (rendezvous hashing), so the groups
+/// of a failed host spread evenly too.
+pub(super) fn preference(group: GroupId, voter: NodeId) -> u64 {
+    mix(mix(group.0) ^ host_of(voter).0)
+}
+
+fn preferred(node: &Node) -> Option<NodeId> {
+    ranked_voters(node).first().copied()
+}
+
+/// The voters that may lead and that `node` reaches, with the preferred voter first.
+pub(super) fn ranked_voters(node: &Node) -> Vec<NodeId> {
     let membership = node.raft().membership();
     let mut voters = Vec::new();
     for &voter in &membership.voters {
@@ -135,6 +141,6 @@ pub(super) fn ranked_voters(group: GroupId, node: &Node) -> Vec<NodeId> {
             voters.push(voter);
         }
     }
-    voters.sort_by_key(|voter| mix(mix(group.0) ^ host_of(*voter).0));
+    voters.sort_by_key(|voter| node.priority_of(*voter));
     voters
 }

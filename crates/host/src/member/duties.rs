@@ -4,7 +4,7 @@ use super::next_duty::{Duty, LeaderView, next_duty};
 use crate::directory::Command;
 use crate::shared::{OWN_TOKENS, Operation, Requester, Shared};
 use driftless_node::internal::SharedNode;
-use driftless_node::raft::{Change, GroupId, Role, Time};
+use driftless_node::raft::{Change, GroupId, NodeId, Role, Time};
 use driftless_node::{Action, Answer, ClientRequest, Node, RequestToken};
 
 /// The token of the changes of members that a move needs.
@@ -101,7 +101,7 @@ impl Duties {
                 self.ask(Operation::Propose(command.after_recoveries(recoveries)), shared);
             }
             Some(Duty::Change(change))
-                if !probe_promoted(shared.now, node, &change.changes, actions) =>
+                if !probe_next_voters(shared.now, node, &change.changes, actions) =>
             {
                 self.retry_later(shared);
             }
@@ -153,18 +153,25 @@ impl Duties {
     }
 }
 
-/// Whether all learners that `changes` promote have shown that they work.
-fn probe_promoted(
+/// Whether the voters after `changes` would serve: all promoted learners, and a majority of all.
+fn probe_next_voters(
     now: Time,
     leader: &mut Node,
     changes: &[Change],
     actions: &mut Vec<Action>,
 ) -> bool {
-    let mut all_work = true;
-    for change in changes {
-        if let Change::Promote(learner) = *change {
-            all_work &= leader.probe_learner(now, learner, actions);
+    let before = leader.raft().membership().clone();
+    let Ok(after) = before.changed(changes) else { return true };
+    if after.voters == before.voters {
+        return true;
+    }
+
+    // A witness applies nothing.
+    let mut behind: Vec<NodeId> = Vec::new();
+    for &id in after.voters.iter().filter(|id| !after.is_witness(**id)) {
+        if id != leader.raft().id() && !leader.probe_member(now, id, actions) {
+            behind.push(id);
         }
     }
-    all_work
+    behind.iter().all(|id| before.is_voter(*id)) && 2 * behind.len() < after.voters.len()
 }

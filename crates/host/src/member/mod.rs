@@ -95,6 +95,7 @@ impl Member {
     ) -> Self {
         if group != DIRECTORY {
             node.begin_sharing();
+            node.set_preference(balance::preference);
         }
         // These actions wait for the first turn.
         let mut actions = Vec::new();

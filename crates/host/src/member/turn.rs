@@ -206,7 +206,7 @@ impl Member {
     /// start, so that the vote is not split.
     fn earliest_campaign(&self, shared: &Shared) -> Time {
         let own = self.node.raft().id();
-        let rank = ranked_voters(self.group, &self.node).iter().position(|voter| *voter == own);
+        let rank = ranked_voters(&self.node).iter().position(|voter| *voter == own);
         let voters_ahead = rank.unwrap_or(0).min(HEAD_STARTS_MAX) as u64;
         shared.now.after(voters_ahead * (shared.election_timeout_us() / 10))
     }

@@ -1,73 +1,66 @@
-//! A leader's proof that a learner works, before that learner replaces a voter.
+//! A leader's proof that a member would serve, before a move relies on that member.
 //!
-//! The algorithm promotes a learner to which it has *sent* all entries. That learner may still need minutes to apply
-//! them, or fail to. So the leader picks its commit index once, and asks until the learner has stored and applied that
-//! entry. The index stays the same, so the learner reaches it under any load.
-//!
-//! A move may wait for hours for another learner, while this one blocks or its disk fills. So a proof expires, and each
-//! proof begins the next trial.
+//! The algorithm promotes a learner that *stores* the entries in time. That learner may still need minutes to apply
+//! them, or fail to. So a move also runs the [rounds](LearnerRounds) on the entries that the leader has applied, and
+//! asks until the member has applied them too.
 
+use driftless_raft::internal::LearnerRounds;
 use driftless_raft::{Index, NodeId, Raft, Term, Time};
 use std::collections::BTreeMap;
 
-/// A proof holds for this many election timeouts, plus twice the time that it took. So the proofs of a slow learner overlap.
-const VALID_TIMEOUTS: u64 = 4;
-
-/// The learners that the leader has asked.
+/// The members that the leader has asked.
 #[derive(Debug, Default)]
 pub(crate) struct Probation(BTreeMap<NodeId, Trial>);
 
-/// A trial holds for one term and one link, because a learner that has restarted must apply its log again.
+/// A trial holds for one term and one link, because a member that has restarted must apply its log again.
 #[derive(Debug)]
-struct Trial {
+pub(crate) struct Trial {
     term: Term,
     connected_at: Time,
-    target: Index,
-    began_at: Time,
-    /// The end of the previous trial's proof.
-    proven_until: Time,
+    updated_at: Time,
+    pub(crate) rounds: LearnerRounds,
+}
+
+impl Trial {
+    fn update(&mut self, now: Time, leader: &Raft) {
+        self.rounds.wait(now.since(self.updated_at), leader.config().election_timeout_us);
+        self.updated_at = now;
+    }
 }
 
 impl Probation {
-    /// The entry to ask `learner` about.
-    pub(crate) fn target(
+    /// The trial of `member`, which begins now if there is none.
+    pub(crate) fn trial(
         &mut self,
         now: Time,
         leader: &Raft,
-        learner: NodeId,
+        member: NodeId,
         connected_at: Time,
-    ) -> Index {
+    ) -> &mut Trial {
         let term = leader.term();
         self.0.retain(|id, trial| {
-            let has_same_link = *id != learner || trial.connected_at == connected_at;
-            trial.term == term && has_same_link && leader.membership().learners.contains(id)
+            let has_same_link = *id != member || trial.connected_at == connected_at;
+            trial.term == term && has_same_link && leader.membership().contains(*id)
         });
-        let new = Trial {
-            term,
-            connected_at,
-            target: leader.commit_index(),
-            began_at: now,
-            proven_until: now,
-        };
-        self.0.entry(learner).or_insert(new).target
+
+        let new = Trial { term, connected_at, updated_at: now, rounds: LearnerRounds::default() };
+        let trial = self.0.entry(member).or_insert(new);
+        trial.update(now, leader);
+        trial
     }
 
-    pub(crate) fn is_proven(&self, now: Time, learner: NodeId) -> bool {
-        self.0.get(&learner).is_some_and(|trial| now < trial.proven_until)
-    }
-
-    /// `peer` has confirmed that it has applied the entries up to `last`.
-    pub(crate) fn confirmed(&mut self, now: Time, leader: &Raft, peer: NodeId, last: Index) {
-        let Some(trial) = self.0.get_mut(&peer) else { return };
-        let is_stored = leader
-            .followers()
-            .any(|(id, progress)| id == peer && progress.match_index() >= trial.target);
-        if is_stored && last >= trial.target {
-            let valid_us = VALID_TIMEOUTS * leader.config().election_timeout_us
-                + 2 * now.since(trial.began_at);
-            trial.proven_until = now.after(valid_us);
-            trial.target = leader.commit_index();
-            trial.began_at = now;
+    /// `peer` has confirmed that it has applied the entries up to `last`. The leader has applied those up to `applied`.
+    pub(crate) fn confirmed(
+        &mut self,
+        now: Time,
+        leader: &Raft,
+        peer: NodeId,
+        last: Index,
+        applied: Index,
+    ) {
+        if let Some(trial) = self.0.get_mut(&peer) {
+            trial.update(now, leader);
+            trial.rounds.reach(last, applied, leader.config().election_timeout_us);
         }
     }
 }

@@ -29,8 +29,6 @@ const DISK_RECOVERS_AFTER: u64 = 20;
 pub(crate) struct SlowApply {
     slow_after_us: u64,
     batch: Option<RunningBatch>,
-    /// The deadline of the last transfer that a slow batch has caused.
-    transfer_until: Time,
     /// The duration of the longest recent batch.
     longest_us: u64,
     /// When the last batch has ended that took at least half as long.
@@ -49,7 +47,6 @@ struct RunningBatch {
     began: Time,
     /// Set while this member leads and asks the voters.
     inquiry: Option<Inquiry>,
-    has_caused_transfer: bool,
 }
 
 #[derive(Debug)]
@@ -66,7 +63,6 @@ impl SlowApply {
         Self {
             slow_after_us,
             batch: None,
-            transfer_until: Time(0),
             longest_us: 0,
             long_at: Time(0),
             has_slow_disk_until: Time(0),
@@ -84,7 +80,7 @@ impl SlowApply {
             self.long_at = now;
         }
         if let Some(after) = after {
-            let new = RunningBatch { after, began: now, inquiry: None, has_caused_transfer: false };
+            let new = RunningBatch { after, began: now, inquiry: None };
             self.batch.get_or_insert(new).inquiry.take_if(|_| !leads);
         }
     }
@@ -149,7 +145,7 @@ impl SlowApply {
         batch.inquiry.get_or_insert_with(new).repeat_at = now.after(self.slow_after_us / QUESTIONS);
     }
 
-    /// `voter` has applied the batch. Returns whether to hand over to it now.
+    /// `voter` has applied the batch. Returns whether to hand over now.
     pub(crate) fn confirmed(&mut self, now: Time, voter: NodeId) -> bool {
         let Some(RunningBatch { inquiry: Some(inquiry), .. }) = &mut self.batch else {
             return false;
@@ -159,23 +155,17 @@ impl SlowApply {
         *inquiry.successors.entry(voter).or_insert(now.after(grace_us)) <= now
     }
 
-    /// A transfer has begun, which ends at `deadline` at the latest. Returns how long the batch has
-    /// taken, in microseconds.
-    pub(crate) fn begin_transfer(&mut self, now: Time, deadline: Time) -> u64 {
-        self.transfer_until = deadline;
+    /// Whether `voter` has applied the batch.
+    pub(crate) fn has_confirmed(&self, voter: NodeId) -> bool {
+        let inquiry = self.batch.as_ref().and_then(|batch| batch.inquiry.as_ref());
+        inquiry.is_some_and(|inquiry| inquiry.successors.contains_key(&voter))
+    }
+
+    /// A transfer has begun. Returns how long the batch has taken, in microseconds.
+    pub(crate) fn begin_transfer(&mut self, now: Time) -> u64 {
         let Some(batch) = &mut self.batch else { return 0 };
-        batch.has_caused_transfer = true;
         // A transfer delays the commands of all members. If it fails, the next one must wait.
         batch.inquiry.iter_mut().for_each(|inquiry| inquiry.successors.clear());
         now.since(batch.began)
-    }
-
-    pub(crate) fn is_transferring(&self, now: Time) -> bool {
-        now < self.transfer_until
-    }
-
-    /// Whether the state machine still applies a batch that has caused a transfer.
-    pub(crate) fn is_blocked(&self) -> bool {
-        self.batch.as_ref().is_some_and(|batch| batch.has_caused_transfer)
     }
 }

@@ -122,7 +122,6 @@ impl Node {
             self.refuse_for_full_disk(actions);
         }
         if self.storage.payloads.unapplied_bytes() > self.pending_bytes_max() {
-            self.yield_while_loading(moment, actions);
             self.refuse_forwarded(ForwardRefusal::Busy, actions);
             return false;
         }

@@ -3,6 +3,7 @@
 
 use crate::node::Node;
 use crate::port::{Election, ElectionReason, HandOver};
+use driftless_raft::internal::is_quiesced_follower;
 use driftless_raft::{Input, Message, NodeId, Note, Term, Time};
 use std::collections::VecDeque;
 
@@ -18,7 +19,7 @@ pub(super) struct Elections {
     reason: Option<ElectionReason>,
     /// When the last message of the leader arrived.
     heard_at: Time,
-    /// Whether the last message from any member has quiesced the cluster.
+    /// Whether this member follows a leader that has quiesced.
     is_quiesced: bool,
     /// When this member last led, or the last quiescence ended.
     expects_leader_since: Time,
@@ -30,16 +31,16 @@ pub(super) struct Elections {
 }
 
 impl Elections {
-    /// For how long this member has neither led nor heard from a leader that it expects to hear from.
-    pub(super) fn without_leader_us(&self, now: Time) -> u64 {
-        if self.is_quiesced { 0 } else { now.since(self.heard_at.max(self.expects_leader_since)) }
+    /// Since when this member has neither led nor heard from a leader. `None` while it expects no heartbeats.
+    pub(super) fn without_leader_since(&self) -> Option<Time> {
+        (!self.is_quiesced).then_some(self.heard_at.max(self.expects_leader_since))
     }
 }
 
 /// The facts about the input of a step that its notes do not contain.
 #[derive(Clone, Copy)]
 pub(super) enum StepInput {
-    Message { from: NodeId, quiesces: bool },
+    Message { from: NodeId },
     VoteRequest { from: NodeId, transfer: bool },
     Paused,
     Other,
@@ -51,9 +52,7 @@ impl StepInput {
             Input::Receive { from, message: Message::RequestVote { transfer, .. } } => {
                 Self::VoteRequest { from, transfer }
             }
-            Input::Receive { from, ref message } => {
-                Self::Message { from, quiesces: matches!(message, Message::Quiesce { .. }) }
-            }
+            Input::Receive { from, .. } => Self::Message { from },
             Input::Paused => Self::Paused,
             _ => Self::Other,
         }
@@ -74,11 +73,8 @@ impl Node {
         {
             self.elections.pause = Some((now, since_step));
         }
-        if matches!(step_input, StepInput::Message { .. } | StepInput::VoteRequest { .. }) {
-            let quiesces = matches!(step_input, StepInput::Message { quiesces: true, .. });
-            if std::mem::replace(&mut self.elections.is_quiesced, quiesces) {
-                self.elections.expects_leader_since = now;
-            }
+        if std::mem::replace(&mut self.elections.is_quiesced, is_quiesced_follower(&self.raft)) {
+            self.elections.expects_leader_since = now;
         }
         for note in notes {
             match note {
@@ -99,9 +95,7 @@ impl Node {
         }
         // The member may have found its previous leader again, in the same term.
         let reason = self.elections.reason.take();
-        if matches!(step_input, StepInput::Message { from, .. } if from == leader)
-            || current != last
-        {
+        if matches!(step_input, StepInput::Message { from } if from == leader) || current != last {
             self.elections.heard_at = now;
         }
         if current != last {
@@ -159,7 +153,11 @@ impl Node {
         {
             ElectionReason::Removed(old)
         } else if is_transfer {
-            ElectionReason::HandedOver(old, if old == me { self.why_hand_over(now) } else { None })
+            let has_resigned = noted(|note| matches!(note, Note::Resigned { .. }));
+            ElectionReason::HandedOver(
+                old,
+                self.why_hand_over(now, has_resigned).filter(|_| old == me),
+            )
         } else if noted(|note| matches!(note, Note::LeaderLost { .. })) {
             ElectionReason::ConnectionLost(old)
         } else if matches!(step_input, StepInput::VoteRequest { from, .. } if from == old) {
@@ -171,18 +169,10 @@ impl Node {
         }
     }
 
-    /// To the algorithm, most of these are a stalled disk (`eligibility.rs`).
-    fn why_hand_over(&self, now: Time) -> Option<HandOver> {
-        let (space, repair) = (&self.storage.space, &self.storage.repair);
-        let causes = [
-            (self.storage.stalls.is_stalled(), HandOver::DiskStalled),
-            (self.while_corrupt.is_some(), HandOver::StateDiffers),
-            (repair.is_repairing() || repair.lacks_snapshot(), HandOver::DiskDamaged),
-            (self.yields_while_loading, HandOver::LoadingSnapshot),
-            (self.slow_apply.is_transferring(now), HandOver::SlowApply),
-            (!self.changes.transfers.is_empty(), HandOver::Requested),
-            (space.is_low() || space.is_yielding(), HandOver::DiskFull),
-        ];
-        causes.into_iter().find_map(|(applies, cause)| applies.then_some(cause))
+    fn why_hand_over(&self, now: Time, has_resigned: bool) -> Option<HandOver> {
+        if !has_resigned && !self.changes.transfers.is_empty() {
+            return Some(HandOver::Requested);
+        }
+        self.why_unfit(now).map(HandOver::Unfit).or(has_resigned.then_some(HandOver::Standstill))
     }
 }

@@ -9,7 +9,7 @@ use crate::port::{Action, FrameFault, LinkId, SnapshotChunk, StopReason};
 use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
-use driftless_codec::internal::PeerMessage;
+use driftless_codec::internal::{Fitness, PeerMessage};
 use driftless_codec::{Entry, EntryKind, PeerAddress, PeerFrame};
 use driftless_log::SnapshotMeta;
 use driftless_raft::internal::contradicts_committed;
@@ -66,6 +66,7 @@ impl Node {
             PeerMessage::ApplyProbe(probe) => self.on_apply_probe(moment, peer, probe, actions),
             PeerMessage::SnapshotClaim(claim) => self.turns.received(moment.now, peer, claim),
             PeerMessage::DiskFull => self.storage.space.peer_is_full(moment.now, peer),
+            PeerMessage::Fitness(fitness) => self.set_fitness_of(peer, fitness),
         }
     }
 
@@ -104,6 +105,9 @@ impl Node {
                 self.requests.forwarded.add(entries.map(|(kind, payload)| (peer, kind, payload)));
                 if self.raft.role() != Role::Leader {
                     self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
+                } else if self.raft.is_quiesced() {
+                    // The follower expects heartbeats now, also if its commands are refused.
+                    self.end_quiescence(moment, actions);
                 }
             }
             PeerFrame::ForwardRefused { refusal, sequences } => {
@@ -242,6 +246,7 @@ impl Node {
         match change {
             LinkChange::None => {}
             LinkChange::Called(peer) => {
+                self.set_fitness_of(peer, Fitness::default());
                 self.peers.mark_due();
                 if self.raft.leader() == Some(peer) {
                     // Replies may have been lost with the previous link.
@@ -261,6 +266,7 @@ impl Node {
                 self.changes.versions.mark_due();
                 self.peers.mark_due();
                 self.replication.reconnected(peer);
+                self.repeat_fitness(peer, actions);
                 self.report_connected(moment, peer, actions);
                 self.storage.repair.request_now(moment.now);
                 if self.raft.leader() == Some(peer) {
@@ -286,7 +292,9 @@ impl Node {
 
 /// Whether a member accepts this frame while its log is being repaired.
 fn is_allowed_during_repair(message: &PeerMessage) -> bool {
-    let PeerMessage::Frame(frame) = message else { return false };
+    let PeerMessage::Frame(frame) = message else {
+        return matches!(message, PeerMessage::Fitness(_));
+    };
     matches!(
         frame,
         PeerFrame::AskEntries { .. }

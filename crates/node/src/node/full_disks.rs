@@ -6,15 +6,7 @@ use crate::storage::log_space::{FreesSpace, FullDisks, entry_bytes};
 use driftless_codec::Entry;
 use driftless_codec::internal::PeerMessage;
 use driftless_log::Room;
-use driftless_raft::internal::woke_at;
-use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Time};
-use std::cmp::Reverse;
-
-/// After this many election timeouts, the others have elected another leader, if they can.
-const ELECTION_TIMEOUTS: u64 = 2;
-/// A successor may need this many to store its own vote. A full member with a faster disk would otherwise win
-/// the next term first, and hand over again.
-const SUCCESSOR_TIMEOUTS: u64 = 5;
+use driftless_raft::{Index, Message, Moment, NodeId, Role, Time};
 
 impl Node {
     /// Sets the function that recognises commands that free space, such as deletions. These
@@ -70,116 +62,21 @@ impl Node {
     /// entry.
     pub(super) fn is_out_of_space(&self, now: Time) -> bool {
         let space = &self.storage.space;
-        let will_hand_over =
-            || space.waits_for_hand_over(now) && self.transfer_target(now).is_some();
         !space.a_quorum_has_space(now, self.raft.membership())
-            || space.is_low() && !will_hand_over()
+            || space.is_low() && !self.expects_hand_over(now)
     }
 
-    /// Returns a member that can become the leader, if a quorum without this member has space for
-    /// the entries.
-    fn transfer_target(&self, now: Time) -> Option<NodeId> {
-        let me = self.raft.id();
-        let has_space = |id| id != me && self.storage.space.has_space_to_lead(now, id);
-        let membership = self.raft.membership();
-        let can_lead =
-            |id: &NodeId| has_space(*id) && membership.may_lead(*id) && self.peers.reaches(*id);
-        let voters =
-            self.raft.followers().filter(|(id, _)| membership.voters.contains(id) && can_lead(id));
-        // A member that hangs still has its connection, and may have the whole log.
-        let timeout_us = self.options.raft.election_timeout_us;
-        let (best, _) = voters.min_by_key(|(_, it)| {
-            (now.since(it.heard_at()) / timeout_us, Reverse(it.match_index()))
-        })?;
-        membership.is_quorum(has_space).then_some(best)
-    }
-
-    /// Keeps the cluster available if some disks are full and others have space. Called with every
-    /// batch of events.
-    pub(super) fn manage_full_disks(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let now = moment.now;
-        if self.raft.role() != Role::Leader {
-            if self.storage.space.was_handing_over(now) {
-                self.yield_for(SUCCESSOR_TIMEOUTS, moment, actions);
-            }
-            if self.storage.space.not_leading(now) {
-                self.allow_leading(moment, actions);
-            }
-            return;
-        }
-        if self.is_out_of_space(now) {
-            self.report_refusal(now, actions);
-        }
-        self.hand_over_for_space(moment, actions);
-        self.give_up_blocked_entries(moment, actions);
-    }
-
-    /// Reports to the followers that this leader refuses writes. They show it to their own
+    /// Reports to the followers if this leader refuses writes. They show it to their own
     /// operators, and learn it only from the leader.
-    fn report_refusal(&mut self, now: Time, actions: &mut Vec<Action>) {
-        if self.storage.space.is_report_due(now) {
+    pub(super) fn report_refusal(&mut self, now: Time, actions: &mut Vec<Action>) {
+        if self.raft.role() == Role::Leader
+            && self.is_out_of_space(now)
+            && self.storage.space.is_report_due(now)
+        {
             for &peer in self.peers.reached().keys() {
                 self.peers.send_message(peer, &PeerMessage::DiskFull, actions);
             }
         }
-    }
-
-    fn hand_over_for_space(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let now = moment.now;
-        if self.storage.space.is_hand_over_due(now)
-            && let Some(to) = self.transfer_target(now)
-        {
-            // After a quiescence, the target must answer first.
-            self.end_quiescence(moment, actions);
-            let is_recent = |at| now.since(at) < self.options.raft.election_timeout_us;
-            let has_answered =
-                self.raft.followers().any(|(id, it)| id == to && is_recent(it.heard_at()));
-            if !has_answered && woke_at(&self.raft).is_some_and(is_recent) {
-                return;
-            }
-            self.storage.space.begin_hand_over(now);
-            actions.push(Action::Report(Report::HandsOverForSpace { to }));
-            self.hand_over(moment, to, actions);
-        }
-    }
-
-    /// This member is about to give up its leadership, if it has it. The algorithm would choose the successor without
-    /// knowing which disks are full.
-    pub(super) fn avoid_full_successors(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if !self.storage.space.full_peers(moment.now).is_empty()
-            && let Some(to) = self.transfer_target(moment.now)
-        {
-            self.hand_over(moment, to, actions);
-        }
-    }
-
-    fn hand_over(&mut self, moment: Moment, to: NodeId, actions: &mut Vec<Action>) {
-        let deadline = moment.now.after(self.options.raft.election_timeout_us);
-        self.step(moment, Input::TransferLeadership { to, deadline }, actions);
-        // A refusal would otherwise answer the next request of an operator.
-        self.changes.transfers.take_refusal();
-    }
-
-    /// Gives up leadership if entries have waited too long because no quorum has space for them.
-    /// A new leader without these entries truncates them, and the members whose clients sent them
-    /// propose them again.
-    fn give_up_blocked_entries(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let (now, members, committed) =
-            (moment.now, self.raft.membership(), self.raft.commit_index());
-        let is_blocked = committed != self.raft.last().index
-            && !self.storage.space.a_quorum_has_space(now, members);
-        if self.storage.space.is_blocked_too_long(now, is_blocked.then_some(committed))
-            && members.is_quorum(|id| id != self.raft.id() && self.peers.reaches(id))
-        {
-            self.yield_for(ELECTION_TIMEOUTS, moment, actions);
-        }
-    }
-
-    /// Leaves the leadership to others for this many election timeouts.
-    fn yield_for(&mut self, timeouts: u64, moment: Moment, actions: &mut Vec<Action>) {
-        let pause_us = timeouts * self.options.raft.election_timeout_us;
-        self.storage.space.yield_until(moment.now.after(pause_us));
-        self.step(moment, Input::DiskStalled, actions);
     }
 
     /// Discards the entries of a received append that do not fit into this member's log, and

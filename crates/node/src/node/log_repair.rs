@@ -9,7 +9,7 @@ use crate::storage::log_repair::{RepairRequest, can_be_repaired};
 use driftless_codec::frame::RepairReply;
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::SnapshotMeta;
-use driftless_raft::{Index, Input, Moment, NodeId, Position, Term, Time};
+use driftless_raft::{Index, Moment, NodeId, Position, Term, Time};
 
 /// The maximum number of entries in one reply, and the approximate maximum size of their payloads.
 const REPAIR_ENTRIES_MAX: u64 = 4096;
@@ -25,12 +25,10 @@ impl Node {
         }
     }
 
-    /// Starts the repair of damage that was found at the start. To the Raft algorithm, the disk of
-    /// this member is stalled.
-    pub(super) fn begin_repair(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    /// Reports the damage that was found at the start.
+    pub(super) fn report_repair(&self, actions: &mut Vec<Action>) {
         if let Some((first, count)) = self.storage.repair.found() {
             actions.push(Action::Report(Report::Mending { first, count }));
-            self.step(moment, Input::DiskStalled, actions);
         }
     }
 
@@ -214,7 +212,7 @@ impl Node {
         actions: &mut Vec<Action>,
     ) {
         if self.storage.repair.forget(moment.now, is_repaired) {
-            self.end_repair(moment, actions);
+            self.end_repair(actions);
             self.advance_state_machine(actions);
         }
     }
@@ -222,19 +220,12 @@ impl Node {
     /// Handles the loss of the snapshot on which the log builds. Returns whether the repair has
     /// started. It cannot if no other member has the data, or if this snapshot is itself the
     /// replacement of a lost one.
-    pub(super) fn begin_snapshot_repair(
-        &mut self,
-        moment: Moment,
-        last: Index,
-        actions: &mut Vec<Action>,
-    ) -> bool {
+    pub(super) fn begin_snapshot_repair(&mut self, moment: Moment, last: Index) -> bool {
         if self.storage.repair.lacks_snapshot() || !self.can_be_repaired() {
             return false;
         }
         self.storage.repair.lose_snapshot(moment.now, last);
         self.snapshots.lose_newest();
-        // This member cannot lead: to the Raft algorithm, its disk is stalled.
-        self.step(moment, Input::DiskStalled, actions);
         true
     }
 
@@ -243,18 +234,17 @@ impl Node {
     }
 
     /// The state machine has loaded a snapshot, so a lost one is replaced.
-    pub(super) fn on_snapshot_replaced(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    pub(super) fn on_snapshot_replaced(&mut self, actions: &mut Vec<Action>) {
         let has_differed = self.comparer.state_replaced(self.differs(self.raft.id()));
         if self.storage.repair.snapshot_loaded() && !has_differed {
-            self.end_repair(moment, actions);
+            self.end_repair(actions);
         }
     }
 
-    /// If nothing remains to be repaired, this member takes part fully again.
-    fn end_repair(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    /// Reports the end of the repair, if nothing remains.
+    fn end_repair(&self, actions: &mut Vec<Action>) {
         if self.storage.repair.is_done() {
             actions.push(Action::Report(Report::Mended));
-            self.allow_leading(moment, actions);
         }
     }
 }

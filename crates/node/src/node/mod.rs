@@ -6,12 +6,12 @@ mod clients;
 pub(crate) mod comparison;
 mod effects;
 mod elections;
-mod eligibility;
 pub(crate) mod forced;
 mod frames;
 mod full_disks;
 mod joining;
 mod leader_requests;
+pub(crate) mod leadership;
 mod lifecycle;
 mod log_events;
 mod log_repair;
@@ -19,7 +19,6 @@ pub(crate) mod machine_port;
 pub(crate) mod member_changes;
 pub(crate) mod shared;
 mod sharing;
-mod slow_apply;
 pub(crate) mod snapshot_turns;
 mod snapshots;
 pub(crate) mod steps;
@@ -32,7 +31,7 @@ use crate::comparison::Comparer;
 use crate::membership::Changes;
 use crate::membership::slow_apply::SlowApply;
 use crate::node::elections::Elections;
-use crate::node::eligibility::WhileCorrupt;
+use crate::node::leadership::Leadership;
 use crate::node::lifecycle::Lifecycle;
 use crate::node::sharing::Sharing;
 use crate::node::steps::Steps;
@@ -80,12 +79,8 @@ pub struct Node {
     comparer: Comparer,
     timekeeper: Timekeeper,
     elections: Elections,
-    while_corrupt: Option<WhileCorrupt>,
-    /// Whether this member does not lead, because its state machine is loading a snapshot.
-    yields_while_loading: bool,
+    leadership: Leadership,
     slow_apply: SlowApply,
-    /// Whether this member does not lead, because it has handed over during the current batch.
-    yields_while_blocked: bool,
     sharing: Sharing,
 }
 
@@ -195,10 +190,8 @@ impl Node {
             comparer: Comparer::default(),
             timekeeper: Timekeeper::default(),
             elections: Elections::default(),
-            while_corrupt: None,
-            yields_while_loading: false,
+            leadership: Leadership::default(),
             slow_apply: SlowApply::new(options.raft.election_timeout_us),
-            yields_while_blocked: false,
             sharing: Sharing::Alone,
             options,
             raft,
@@ -272,7 +265,7 @@ impl Node {
             // No entries are handed to the log before it has reported its free space.
             actions.push(Action::Log(LogJob::Claim { bytes: 0 }));
             if self.storage.repair.is_repairing() {
-                self.begin_repair(moment, actions);
+                self.report_repair(actions);
             } else {
                 self.step(moment, Input::Wake, actions);
             }
@@ -283,9 +276,8 @@ impl Node {
         self.update_links(moment, actions);
         self.advance_joining(moment, actions);
         self.agree_on_versions(moment, actions);
-        self.yield_while_corrupt(moment, actions);
         self.advance_comparison(moment, actions);
-        self.manage_full_disks(moment, actions);
+        self.report_refusal(moment.now, actions);
         let has_requests = !self.requests.proposals.is_idle() || !self.requests.reads.is_idle();
         if has_requests && (self.is_witness() || self.is_corrupt()) {
             // This member may have learnt of it while requests were waiting.
@@ -319,7 +311,7 @@ impl Node {
             self.serve_reads(actions);
         }
         self.take_turns(moment.now, actions);
-        self.watch_apply(moment, actions);
+        self.review_leadership(moment, actions);
         let idle = self.requests.is_idle()
             && self.changes.is_idle()
             && self.changes.versions.is_idle()
@@ -327,10 +319,7 @@ impl Node {
             && self.lifecycle.stops_at.is_none()
             && self.lifecycle.joining.is_none()
             && self.storage.repair.is_done()
-            && self.while_corrupt.is_none()
-            && !self.yields_while_loading
-            && !self.yields_while_blocked
-            && !self.storage.space.is_yielding()
+            && !self.is_corrupt()
             && self.snapshots.is_idle()
             && self.turns.is_idle()
             && (self.requests.proposals.session().is_some() || self.is_witness());
@@ -362,7 +351,7 @@ impl Node {
             .into_iter()
             .chain(own)
             .chain(self.tick_deadline())
-            .chain(self.slow_apply_deadline())
+            .chain(self.leadership_deadline())
             .min()
     }
 
@@ -476,7 +465,7 @@ impl Node {
         }
         self.send_due_notices(moment.now, actions);
         self.check_disk_stall(moment, actions);
-        self.watch_apply(moment, actions);
+        self.review_leadership(moment, actions);
         self.advance_comparison(moment, actions);
         if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
             self.lifecycle.housekeeping_at = None;
@@ -486,7 +475,6 @@ impl Node {
             if self.snapshots.end_pause(moment.now) {
                 self.advance_state_machine(actions);
             }
-            self.stop_yielding(moment, actions);
             let stall_us = self.options.raft.snapshot_stall_us;
             for (to, term) in self.snapshots.stalled(moment.now, stall_us) {
                 self.sending_failed(moment, to, term, "the follower timed out".into(), actions);

@@ -2,6 +2,7 @@
 
 use super::steps::StepBuffers;
 use crate::node::Node;
+use crate::node::leadership::successors::{Preference, Priority};
 use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, Report, StopReason};
 use crate::storage::commit_records::CommitRecords;
@@ -14,6 +15,12 @@ pub trait SharedNode {
     /// Makes an idle group cost nothing: it quiesces while members are down, and compares its states
     /// only after commands. To be called before the first event.
     fn begin_sharing(&mut self);
+
+    /// Sets the order of the voters that have the same election rank.
+    fn set_preference(&mut self, preference: Preference);
+
+    /// How much the voter `id` is wanted as the leader, if it is fit.
+    fn priority_of(&self, id: NodeId) -> Priority;
 
     /// The process was paused since the last event of this node.
     fn host_was_paused(&mut self);
@@ -66,9 +73,8 @@ pub trait SharedNode {
     /// cover them now.
     fn release_log(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) -> bool;
 
-    /// As leader: whether `learner` has recently stored and applied an entry that was committed after it had joined. Each
-    /// call also asks the learner, for a later call.
-    fn probe_learner(&mut self, now: Time, learner: NodeId, actions: &mut Vec<Action>) -> bool;
+    /// As leader: whether `member` applies the entries soon after this member. Each call also asks it, for a later call.
+    fn probe_member(&mut self, now: Time, member: NodeId, actions: &mut Vec<Action>) -> bool;
 
     /// A move promotes its learners itself, so it suspends [`Promotion::All`].
     fn set_moving(&mut self, is_moving: bool);
@@ -130,6 +136,14 @@ impl SharedNode for Node {
         };
         self.comparer.follow_commands();
         driftless_raft::internal::set_connected(&mut self.raft, std::iter::empty());
+    }
+
+    fn set_preference(&mut self, preference: Preference) {
+        self.leadership.preference = Some(preference);
+    }
+
+    fn priority_of(&self, id: NodeId) -> Priority {
+        self.priority(id)
     }
 
     fn record_commits(&mut self) {
@@ -246,15 +260,12 @@ impl SharedNode for Node {
         can_save
     }
 
-    fn probe_learner(&mut self, now: Time, learner: NodeId, actions: &mut Vec<Action>) -> bool {
-        let Some(&connected_at) = self.peers.reached().get(&learner) else { return false };
-        let target = self.changes.probation.target(now, &self.raft, learner, connected_at);
-        self.peers.send_message(
-            learner,
-            &PeerMessage::ApplyProbe(ApplyProbe::Question(target)),
-            actions,
-        );
-        self.changes.probation.is_proven(now, learner)
+    fn probe_member(&mut self, now: Time, member: NodeId, actions: &mut Vec<Action>) -> bool {
+        let Some(&connected_at) = self.peers.reached().get(&member) else { return false };
+        let trial = self.changes.probation.trial(now, &self.raft, member, connected_at);
+        let question = ApplyProbe::Question(trial.rounds.target(self.applier.applied().index));
+        self.peers.send_message(member, &PeerMessage::ApplyProbe(question), actions);
+        trial.rounds.is_close_behind()
     }
 
     fn set_moving(&mut self, is_moving: bool) {

@@ -411,7 +411,7 @@ impl Node {
         let (sessions, members) = match own {
             Ok(own) => own,
             Err(why) => {
-                let is_replaceable = self.begin_snapshot_repair(moment, meta.last.index, actions);
+                let is_replaceable = self.begin_snapshot_repair(moment, meta.last.index);
                 actions.push(if is_replaceable {
                     Action::Report(Report::SnapshotLost(why))
                 } else {
@@ -431,8 +431,7 @@ impl Node {
         if self.snapshots.is_restored(last) {
             remove_older_snapshots(last, actions);
         }
-        self.on_snapshot_replaced(moment, actions);
-        self.stop_yielding(moment, actions);
+        self.on_snapshot_replaced(actions);
         self.members_changed(actions);
         self.answer_from_sessions(actions);
         self.serve_reads(actions);

@@ -175,6 +175,11 @@ impl PeerIdentities {
         self.unpersisted.contains_key(&id)
     }
 
+    /// Whether any handshake waits for the disk.
+    pub(crate) fn has_unpersisted(&self) -> bool {
+        !self.unpersisted.is_empty()
+    }
+
     /// The identity `what` of `id` is persisted. Returns whether no newer one must be persisted.
     pub(crate) fn persisted(&mut self, id: NodeId, what: KnownPeer) -> bool {
         self.persisted.insert(id, what);

@@ -39,12 +39,34 @@ pub(crate) enum ElectionReason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HandOver {
     Requested,
+    Unfit(Unfit),
+    /// It has committed nothing for several election timeouts.
+    Standstill,
+}
+
+/// Why a member is not fit to lead.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Unfit {
     DiskStalled,
     DiskFull,
     DiskDamaged,
     StateDiffers,
     LoadingSnapshot,
     SlowApply,
+}
+
+impl Unfit {
+    /// Continues the words "member 1 handed over".
+    fn as_cause(self) -> &'static str {
+        match self {
+            Self::DiskStalled => " because its disk does not respond",
+            Self::DiskFull => " because of a full disk",
+            Self::DiskDamaged => " because its files are damaged",
+            Self::StateDiffers => " because its state differs",
+            Self::LoadingSnapshot => " because it is loading a snapshot",
+            Self::SlowApply => " because its state machine is blocked",
+        }
+    }
 }
 
 impl Election {
@@ -68,12 +90,8 @@ impl Election {
                 let cause = match cause {
                     None => "",
                     Some(HandOver::Requested) => " on request",
-                    Some(HandOver::DiskStalled) => " because its disk does not respond",
-                    Some(HandOver::DiskFull) => " because of a full disk",
-                    Some(HandOver::DiskDamaged) => " because its files are damaged",
-                    Some(HandOver::StateDiffers) => " because its state differs",
-                    Some(HandOver::LoadingSnapshot) => " because it is loading a snapshot",
-                    Some(HandOver::SlowApply) => " because its state machine is blocked",
+                    Some(HandOver::Unfit(unfit)) => unfit.as_cause(),
+                    Some(HandOver::Standstill) => " because it could not commit",
                 };
                 format!("{} handed over{cause}", name(old))
             }

@@ -17,7 +17,7 @@ mod waits;
 
 pub use client::{Answer, ClientRequest, RequestError, RequestToken};
 pub use election::Election;
-pub(crate) use election::{ElectionReason, HandOver};
+pub(crate) use election::{ElectionReason, HandOver, Unfit};
 pub use jobs::{ApplyJob, LogDone, LogJob, ReadFailure, SnapshotChunk, SnapshotDone, SnapshotJob};
 pub use leader_request::{LeaderReply, LeaderRequestRefusal, ReplyTo};
 pub use members::{Member, MemberChange, MemberKind, Members, StartMode};

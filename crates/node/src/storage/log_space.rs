@@ -35,19 +35,10 @@ const REPORT_EVERY_US: u64 = 250_000;
 /// A leader with a full disk transfers leadership to a member that has not reported a full disk
 /// for this long.
 const HAS_SPACE_AFTER_US: u64 = 10_000_000;
-/// The pause between two attempts to transfer leadership.
-const HAND_OVER_EVERY_US: u64 = 5_000_000;
-/// During these attempts, the leader accepts commands as long as they fit. After this time it
-/// refuses them.
-const HAND_OVER_WITHIN_US: u64 = 10_000_000;
 
 /// A follower that discarded entries is considered to lag for this long. The leader sends the
 /// entries again.
 const LAGS_US: u64 = 5_000_000;
-
-/// If entries wait this long because no quorum has space for them, they are given up: the
-/// deletions after them have to wait as well.
-const BLOCKED_MAX_US: u64 = 5_000_000;
 
 /// Returns whether a command frees space.
 pub type FreesSpace = fn(&Bytes) -> bool;
@@ -85,15 +76,6 @@ pub(crate) struct LogSpace {
     dropped: Option<(Index, Time)>,
     /// When this member last reported a full disk.
     reported_at: Option<Time>,
-    /// Since when this member leads with a full disk.
-    full_leader_since: Option<Time>,
-    /// The earliest time of the next attempt to transfer leadership.
-    hand_over_at: Time,
-    /// The commit index of a leader whose entries wait because no quorum has space for them, and
-    /// since when.
-    blocked_since: Option<(Index, Time)>,
-    /// Until when this member leaves the leadership to others.
-    yields_until: Option<Time>,
 }
 
 /// The size of the entries that may be handed to the log now, in one record.
@@ -195,6 +177,11 @@ impl LogSpace {
         Some(LogJob::Claim { bytes: bytes + RECORD_BYTES })
     }
 
+    /// Whether the log has not answered a request for more space.
+    pub(crate) fn is_claim_pending(&self) -> bool {
+        self.is_claim_pending
+    }
+
     /// Whether a report of a full disk is due. If so, it counts as sent now.
     pub(crate) fn is_report_due(&mut self, now: Time) -> bool {
         let is_due = self.reported_at.is_none_or(|at| now.since(at) >= REPORT_EVERY_US);
@@ -257,58 +244,6 @@ impl LogSpace {
     pub(crate) fn lags(&self, now: Time, last: Index) -> bool {
         self.is_low()
             && self.dropped.is_some_and(|(first, at)| now.since(at) < LAGS_US && last < first)
-    }
-
-    /// Whether this leader still waits for another member to take over, before it refuses commands.
-    pub(crate) fn waits_for_hand_over(&self, now: Time) -> bool {
-        now.since(self.full_leader_since.unwrap_or(now)) < HAND_OVER_WITHIN_US
-    }
-
-    /// As leader: whether to attempt a transfer of leadership now.
-    pub(crate) fn is_hand_over_due(&mut self, now: Time) -> bool {
-        if !self.is_low() {
-            self.full_leader_since = None;
-            return false;
-        }
-        let since = *self.full_leader_since.get_or_insert(now);
-        // By then, the others have reported whether their disks are full as well.
-        now.since(since) >= REPORT_LASTS_US && now >= self.hand_over_at
-    }
-
-    pub(crate) fn begin_hand_over(&mut self, now: Time) {
-        self.hand_over_at = now.after(HAND_OVER_EVERY_US);
-    }
-
-    /// As leader: returns whether entries have waited too long for space. `blocked_at` is the commit
-    /// index while they wait.
-    pub(crate) fn is_blocked_too_long(&mut self, now: Time, blocked_at: Option<Index>) -> bool {
-        match self.blocked_since {
-            Some((at, since)) if Some(at) == blocked_at => now.since(since) >= BLOCKED_MAX_US,
-            _ => {
-                self.blocked_since = blocked_at.map(|at| (at, now));
-                false
-            }
-        }
-    }
-
-    /// Whether this member has led until now, and has recently tried to hand over.
-    pub(crate) fn was_handing_over(&self, now: Time) -> bool {
-        self.full_leader_since.is_some() && now < self.hand_over_at
-    }
-
-    /// This member gives up leadership, because entries are blocked or its own disk is nearly full.
-    pub(crate) fn yield_until(&mut self, until: Time) {
-        self.yields_until = Some(until);
-    }
-
-    pub(crate) fn is_yielding(&self) -> bool {
-        self.yields_until.is_some()
-    }
-
-    /// This member does not lead. Returns true once, when it stops yielding.
-    pub(crate) fn not_leading(&mut self, now: Time) -> bool {
-        (self.full_leader_since, self.blocked_since) = (None, None);
-        self.yields_until.take_if(|until| now >= *until).is_some()
     }
 }
 

@@ -19,8 +19,8 @@ use alloc::vec::Vec;
 pub(crate) enum StepDown {
     /// No quorum has answered for an election timeout.
     QuorumLost,
-    /// The leader's disk has stalled, and its transfer of the leadership has ended.
-    DiskStalled,
+    /// The driver wants another member to lead.
+    Resigned,
     /// The committed membership does not have the leader as a voter.
     Removed,
 }
@@ -53,6 +53,10 @@ pub(crate) struct Leader {
     pub(crate) woke_at: Option<Time>,
     /// The learners that the driver wants to be promoted as soon as they have caught up.
     pub(crate) to_promote: Vec<NodeId>,
+    /// The voters that the driver prefers as the next leader, the best first.
+    pub(crate) successors: Vec<NodeId>,
+    /// Whether the driver has told this leader to step down.
+    pub(crate) resigns: bool,
 }
 
 /// A transfer of leadership that is in progress (`transfer.rs`).
@@ -121,6 +125,8 @@ impl RoleState {
             quiescence: Quiescence::new(now),
             woke_at: None,
             to_promote: Vec::new(),
+            successors: Vec::new(),
+            resigns: false,
         };
         context.note(|| Note::Elected { term });
         server.append_own(1, Source::Noop);
@@ -138,6 +144,7 @@ impl Leader {
         context: &mut Context<'_>,
     ) -> Result<(), StepDown> {
         self.reads.refuse_expired(context);
+        self.check_resignation(server, context)?;
         self.check_transfer_deadline(server, context)?;
         if context.now() >= self.heartbeat_due && !self.quiescence.is_quiesced {
             self.check_quorum(server, context)?;
@@ -165,6 +172,7 @@ impl Leader {
     fn heartbeat(&mut self, server: &ServerState, context: &mut Context<'_>) {
         let (now, timeout) = (context.now(), server.config.election_timeout_us);
         self.stop_stalled_snapshots(server, context);
+        self.time_learners(server);
         if server.disk_stalled {
             self.transfer_to_best_follower(server, context);
         }

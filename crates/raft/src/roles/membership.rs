@@ -4,6 +4,7 @@
 use crate::change::{Change, ChangeRefusal};
 use crate::context::Context;
 use crate::effect::{Effect, Source};
+use crate::learner_rounds::LearnerRounds;
 use crate::log_terms::MembershipEntry;
 use crate::membership::Membership;
 use crate::note::Note;
@@ -184,8 +185,7 @@ impl Leader {
             Promotion::All => true,
         };
         let ready = learners.iter().copied().find(|&id| {
-            is_automatic(id) && self.has_stored(server, id, now)
-                || self.to_promote.contains(&id) && self.is_ready(server, id, now)
+            (is_automatic(id) || self.to_promote.contains(&id)) && self.is_ready(server, id, now)
         });
         if let Some(id) = ready
             && let Ok(membership) = self.check_change(server, now, &[Change::Promote(id)], false)
@@ -194,39 +194,36 @@ impl Leader {
         }
     }
 
-    /// Whether the operator or the driver may promote a learner. A learner that was a voter before it
-    /// lost its disk must first have stored all committed entries again. If it became a voter
+    /// Whether a learner is up, and has stored all committed entries or is close behind them.
+    ///
+    /// A learner that was a voter before it lost its disk must have stored them all. If it became a voter
     /// earlier (and its disk is full, for example), the loss of one more disk could leave a
     /// majority without data.
     fn is_ready(&self, server: &ServerState, id: NodeId, now: Time) -> bool {
-        if server.log_terms.membership().returning.contains(&id) {
-            self.has_stored(server, id, now)
-        } else {
-            self.has_caught_up(server, id, now)
+        let Some(progress) = self.followers.get(id) else { return false };
+        let has_all = progress.match_index >= server.hard_state.commit_index;
+        let may_lag = !server.log_terms.membership().returning.contains(&id);
+        self.hears(id, server, now)
+            && matches!(progress.flow, Flow::Replicate(_))
+            && (has_all || may_lag && progress.rounds.is_close_behind())
+    }
+
+    /// Advances the rounds of the learners by one heartbeat. The clock would also count a quiescence.
+    pub(super) fn time_learners(&mut self, server: &ServerState) {
+        let timeout_us = server.config.election_timeout_us;
+        for (id, progress) in self.followers.iter_mut() {
+            let is_learner = server.log_terms.membership().learners.contains(&id);
+            if is_learner && matches!(progress.flow, Flow::Replicate(_)) {
+                progress.rounds.wait(server.config.heartbeat_interval_us, timeout_us);
+                progress.rounds.reach(
+                    progress.match_index,
+                    server.hard_state.commit_index,
+                    timeout_us,
+                );
+            } else {
+                progress.rounds = LearnerRounds::default();
+            }
         }
-    }
-
-    /// Whether `id` is up and has been sent all committed entries. It then lacks no more than
-    /// its window can hold, so entries need not wait for it when it is a voter.
-    fn has_caught_up(&self, server: &ServerState, id: NodeId, now: Time) -> bool {
-        let progress = self.followers.get(id);
-        self.hears(id, server, now)
-            && progress.is_some_and(|progress| {
-                matches!(progress.flow, Flow::Replicate(_))
-                    && progress.next_index > server.hard_state.commit_index
-            })
-    }
-
-    /// Whether `id` is up and has stored all committed entries. Automatic promotions use this
-    /// stricter condition: no operator waits for them, so the learner can as well catch up
-    /// completely first.
-    fn has_stored(&self, server: &ServerState, id: NodeId, now: Time) -> bool {
-        let progress = self.followers.get(id);
-        self.hears(id, server, now)
-            && progress.is_some_and(|progress| {
-                matches!(progress.flow, Flow::Replicate(_))
-                    && progress.match_index >= server.hard_state.commit_index
-            })
     }
 
     /// Adds new members to the followers, and removes those that are gone. Resets what is known

@@ -123,7 +123,7 @@ impl RoleState {
             StepDown::QuorumLost if has_served => {
                 server.config.draw_deadline_after_quorum_loss(context.moment)
             }
-            StepDown::QuorumLost | StepDown::DiskStalled | StepDown::Removed => {
+            StepDown::QuorumLost | StepDown::Resigned | StepDown::Removed => {
                 server.config.draw_election_deadline(context.moment)
             }
         };

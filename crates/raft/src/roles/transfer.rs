@@ -86,7 +86,7 @@ impl Leader {
         context.send(to, Message::TimeoutNow { term });
         if transfer.steps_down {
             context.note(|| Note::Resigned { term });
-            return Err(StepDown::DiskStalled);
+            return Err(StepDown::Resigned);
         }
         Ok(())
     }
@@ -108,7 +108,7 @@ impl Leader {
             context.note(|| Note::Resigned { term: server.hard_state.current_term });
             // The transfer may have failed because the leader is cut off.
             let has_quorum = self.hears_quorum(server, context.now());
-            return Err(if has_quorum { StepDown::DiskStalled } else { StepDown::QuorumLost });
+            return Err(if has_quorum { StepDown::Resigned } else { StepDown::QuorumLost });
         }
         let to = transfer.to;
         self.transfer = None;
@@ -117,9 +117,7 @@ impl Leader {
         Ok(())
     }
 
-    /// The disk of this leader has stalled. Transfers leadership to the voter that is up and
-    /// has the longest log. If there is none, it is harmless that this member remains the
-    /// leader.
+    /// The disk of this leader has stalled. Transfers leadership to the best successor, if one is up.
     pub(crate) fn transfer_to_best_follower(
         &mut self,
         server: &ServerState,
@@ -137,22 +135,40 @@ impl Leader {
         }
     }
 
-    /// This leader is no longer a voter, and is about to step down. Tells the voter with the
-    /// longest log to start an election, so that the cluster need not wait for an election timeout.
+    /// Steps down if the driver has asked for it, also if no successor is up.
+    pub(crate) fn check_resignation(
+        &self,
+        server: &ServerState,
+        context: &mut Context<'_>,
+    ) -> Result<(), StepDown> {
+        if !self.resigns {
+            return Ok(());
+        }
+        context.note(|| Note::Resigned { term: server.hard_state.current_term });
+        self.name_successor(server, context);
+        Err(StepDown::Resigned)
+    }
+
+    /// This leader is about to step down. Tells the best successor to start an election, so that
+    /// the cluster need not wait for an election timeout.
     pub(crate) fn name_successor(&self, server: &ServerState, context: &mut Context<'_>) {
         if let Some(to) = self.transfer_target(server, context.now()) {
             context.send(to, Message::TimeoutNow { term: server.hard_state.current_term });
         }
     }
 
-    /// The voter that is up, may lead, and has the longest log.
+    /// The voter that is up, may lead, and comes first in the order of the driver. Without such an order, it is the
+    /// one with the longest log.
     fn transfer_target(&self, server: &ServerState, now: Time) -> Option<NodeId> {
         let membership = server.log_terms.membership();
         let can = |id: NodeId| membership.voters.contains(&id) && membership.may_lead(id);
         self.followers
             .iter()
             .filter(|(id, _)| can(*id) && self.has_answered(*id, server, now))
-            .max_by_key(|(id, progress)| (progress.match_index(), Reverse(*id)))
+            .min_by_key(|(id, progress)| {
+                let place = self.successors.iter().position(|successor| successor == id);
+                (place.unwrap_or(usize::MAX), Reverse(progress.match_index()))
+            })
             .map(|(id, _)| id)
     }
 }

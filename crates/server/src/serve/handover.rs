@@ -2,8 +2,9 @@
 //! election timeout.
 
 use crate::backend::Backend;
-use driftless::{MemberKind, NodeId, Role};
-use std::cmp::Reverse;
+use driftless::internal::successors;
+use driftless::{Handle, NodeId};
+use driftless_kv::Store;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -11,21 +12,10 @@ use tokio::time::{Instant, sleep};
 const TRANSFER_TIMEOUT: Duration = Duration::from_millis(300);
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Transfers leadership to another voter, if this member is the leader. Prefers the voter that has
-/// been connected for the longest time: it is up to date and not starting.
-pub(super) async fn hand_over<B: Backend>(backend: &B) {
-    if backend.status().role != Role::Leader {
-        return;
-    }
-    let own = backend.status().node_id;
-    let members = backend.members().members;
-    let voters =
-        members.iter().filter(|(id, member)| **id != own && member.kind == MemberKind::Voter);
-    let mut candidates: Vec<(Duration, NodeId)> =
-        voters.filter_map(|(id, _)| Some((backend.reached_for(*id)?, *id))).collect();
-    candidates.sort_by_key(|candidate| Reverse(*candidate));
+/// Transfers leadership to the best successor that accepts it, if this member is the leader.
+pub(super) async fn hand_over(backend: &Handle<Store>) {
     let deadline = Instant::now() + TRANSFER_TIMEOUT;
-    for (_, candidate) in candidates {
+    for candidate in successors(backend) {
         let refused = tokio::select! {
             transferred = backend.transfer_leadership(candidate, deadline) => transferred.err(),
             // That member is stopping too, perhaps with all others.

@@ -52,7 +52,7 @@ fn a_full_disk_refuses_writes_serves_reads_and_recovers() {
     cluster.assert_same_state();
 }
 
-const FULL: Room = Room { claimed_bytes: 0, low_space: true };
+pub(super) const FULL: Room = Room { claimed_bytes: 0, low_space: true };
 
 pub(super) fn set_room(cluster: &mut Cluster, ids: impl IntoIterator<Item = u64>, room: Room) {
     for id in ids {
@@ -209,7 +209,7 @@ fn refused_commands_of_followers_wake_a_quiesced_leader() {
     assert!(raft(&cluster).is_quiesced());
 }
 
-const NEARLY_FULL: Room = Room { claimed_bytes: 10_000, low_space: true };
+pub(super) const NEARLY_FULL: Room = Room { claimed_bytes: 10_000, low_space: true };
 
 #[test]
 fn deletions_are_replicated_while_all_disks_are_nearly_full() {

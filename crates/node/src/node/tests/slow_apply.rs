@@ -20,7 +20,7 @@ fn quiescing(id: NodeId) -> NodeOptions {
 }
 
 impl Cluster {
-    fn running(&self, id: u64) -> &Node {
+    pub(super) fn running(&self, id: u64) -> &Node {
         self.members[&id].node.as_ref().expect("it runs")
     }
 
@@ -30,20 +30,20 @@ impl Cluster {
     }
 
     /// The next batches of these members do not end by themselves.
-    fn block(&mut self, ids: impl IntoIterator<Item = u64>) {
+    pub(super) fn block(&mut self, ids: impl IntoIterator<Item = u64>) {
         for id in ids {
             self.members.get_mut(&id).expect("a member").applies_wait = true;
         }
     }
 
-    fn end_batch(&mut self, id: u64) {
+    pub(super) fn end_batch(&mut self, id: u64) {
         if let Some(replies) = self.members.get_mut(&id).expect("a member").batch.take() {
             self.queue.push_back((id, Event::Applied { replies }));
             self.settle();
         }
     }
 
-    fn unblock(&mut self, id: u64) {
+    pub(super) fn unblock(&mut self, id: u64) {
         self.members.get_mut(&id).expect("a member").applies_wait = false;
         self.end_batch(id);
     }
@@ -57,7 +57,7 @@ impl Cluster {
     }
 
     /// Proposes a command, for whose sync these members need `stall_us`.
-    fn propose_with_stall(&mut self, token: u64, ids: &[u64], stall_us: u64) {
+    pub(super) fn propose_with_stall(&mut self, token: u64, ids: &[u64], stall_us: u64) {
         for id in ids {
             self.members.get_mut(id).expect("a member").stalled = Some(Vec::new());
         }
@@ -71,7 +71,7 @@ impl Cluster {
     }
 
     #[track_caller]
-    fn assert_no_election(&mut self, micros: u64) {
+    pub(super) fn assert_no_election(&mut self, micros: u64) {
         let term = self.highest_term();
         self.advance(micros);
         assert_eq!(self.highest_term(), term);
@@ -146,7 +146,7 @@ fn a_blocked_member_is_not_elected_again_before_its_batch_ends() {
         }
         cluster.unblock(old);
         cluster.assert_no_election(10 * SECOND);
-        assert!(!cluster.running(old).yields_while_blocked);
+        assert!(!cluster.running(old).leadership.abstains);
     }
 }
 

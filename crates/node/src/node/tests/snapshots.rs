@@ -413,7 +413,6 @@ fn a_chunk_refused_while_another_is_written_is_requested_again() {
     cluster.assert_same_state();
 }
 
-/// A leader whose writes have to wait until its snapshot is loaded transfers leadership.
 #[test]
 fn a_leader_that_loads_a_snapshot_for_too_long_hands_over() {
     let mut cluster = elected(3, |id| NodeOptions {
@@ -432,8 +431,7 @@ fn a_leader_that_loads_a_snapshot_for_too_long_hands_over() {
     cluster.members.get_mut(&slow).expect("a member").loads_hang = true;
     cluster.start(slow);
     cluster.start(others[0]);
-    cluster.advance(3_000_000);
-    assert_eq!(cluster.leader(), slow);
+    cluster.run_until(|cluster| cluster.running(slow).status().leader == Some(NodeId(slow)));
     for token in 100..160 {
         cluster.propose(others[0], token, "more");
     }

@@ -11,13 +11,13 @@ fn a_disk_is_stalled_until_it_responds() {
     assert_eq!(detector.deadline(Role::Follower), Some(Time(10_500)));
     assert_eq!(detector.update(Time(10_499)), None);
     assert_eq!(detector.update(Time(10_500)), Some(true));
-    assert!(detector.gives_up(Time(10_500), Role::Follower, |_| AtFollowers::Storable));
+    assert!(detector.gives_up(Time(10_500), Role::Follower, |_| false));
     assert_eq!(
         (detector.deadline(Role::Follower), detector.update(Time(10_600))),
         (None, None),
         "reported once"
     );
-    assert!(!detector.gives_up(Time(10_600), Role::Follower, |_| AtFollowers::Stored));
+    assert!(!detector.gives_up(Time(10_600), Role::Follower, |_| true));
     detector.completed(Ticket(1), Time(10_700));
     assert_eq!(detector.update(Time(10_700)), Some(false), "the second record is not late yet");
     assert_eq!(detector.deadline(Role::Follower), Some(Time(10_900)));
@@ -26,19 +26,16 @@ fn a_disk_is_stalled_until_it_responds() {
 }
 
 #[test]
-fn a_leader_gives_up_only_for_a_follower_that_keeps_up_or_needs_its_entries() {
+fn a_leader_gives_up_only_for_a_follower_that_keeps_up() {
     // The leader appends an entry every 125 µs. Returns when it gives up.
-    let gives_up_if = |rest: AtFollowers, stored: &dyn Fn(u64) -> u64| {
+    let gives_up_at = |stored: &dyn Fn(u64) -> u64| {
         let mut detector = StallDetector::new(1_000);
         (0..100).map(|n| n * 125).find(|&now| {
             detector.submitted(Ticket(now), Time(now), Some(Index(now)));
             detector.update(Time(now));
-            detector.gives_up(Time(now), Role::Leader, |index| {
-                if index.0 < stored(now) { AtFollowers::Stored } else { rest }
-            })
+            detector.gives_up(Time(now), Role::Leader, |index| index.0 < stored(now))
         })
     };
-    let gives_up_at = |stored: &dyn Fn(u64) -> u64| gives_up_if(AtFollowers::Blocked, stored);
     assert_eq!(gives_up_at(&|now| now), Some(500));
     assert_eq!(
         gives_up_at(&|now| now.saturating_sub(125)),
@@ -46,7 +43,6 @@ fn a_leader_gives_up_only_for_a_follower_that_keeps_up_or_needs_its_entries() {
         "the follower is slow too"
     );
     assert_eq!(gives_up_at(&|_| 1), None, "the follower has stalled a moment later");
-    assert_eq!(gives_up_if(AtFollowers::Storable, &|_| 1), Some(5_000), "it needs this disk");
     assert_eq!(gives_up_at(&|now| if now < 1_000 { 0 } else { now }), Some(1_375));
 }
 

@@ -2,14 +2,15 @@
 //! `membership/slow_apply.rs` decides when.
 
 use crate::node::Node;
+use crate::node::leadership::successors::successors;
 use crate::port::{Action, Report};
 use driftless_codec::internal::{ApplyProbe, PeerMessage};
-use driftless_raft::{Input, Moment, NodeId, Role, Time};
+use driftless_raft::{Moment, NodeId, Role, Time};
 
 impl Node {
     /// Measures the time of the current batch. As leader, asks the voters about a slow batch.
-    pub(super) fn watch_apply(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let (now, me) = (moment.now, self.raft.id());
+    pub(super) fn watch_apply(&mut self, now: Time, actions: &mut Vec<Action>) {
+        let me = self.raft.id();
         let after = self.applier.is_busy().then(|| self.applier.applied().index);
         self.slow_apply.observe(now, after, self.raft.role() == Role::Leader);
         if self.slow_apply_deadline().is_some_and(|deadline| deadline <= now) {
@@ -22,7 +23,6 @@ impl Node {
                 self.peers.send_message(voter, &question, actions);
             }
         }
-        self.yield_while_blocked(moment, actions);
     }
 
     /// When [`Node::watch_apply`] must ask the voters.
@@ -31,7 +31,7 @@ impl Node {
         deadline.filter(|_| self.raft.membership().voters.len() > 1)
     }
 
-    pub(super) fn on_apply_probe(
+    pub(in crate::node) fn on_apply_probe(
         &mut self,
         moment: Moment,
         peer: NodeId,
@@ -45,7 +45,10 @@ impl Node {
                 let is_fit = if self.raft.membership().learners.contains(&self.raft.id()) {
                     !self.is_corrupt() && !self.storage.space.is_low()
                 } else {
-                    self.slow_apply.on_question(now, last) && self.can_take_over(now)
+                    // A snapshot may hold the state, although no batch waits for it yet.
+                    self.slow_apply.on_question(now, last)
+                        && self.why_unfit(now).is_none()
+                        && !self.snapshots.is_saving()
                 };
                 if is_fit && last <= self.applier.applied().index {
                     let confirmation = PeerMessage::ApplyProbe(ApplyProbe::Confirmation(last));
@@ -53,23 +56,25 @@ impl Node {
                 }
             }
             ApplyProbe::Confirmation(last) => {
-                self.changes.probation.confirmed(now, &self.raft, peer, last);
+                let applied = self.applier.applied().index;
+                self.changes.probation.confirmed(now, &self.raft, peer, last, applied);
                 if self.raft.role() == Role::Leader
                     && self.applier.is_busy()
                     && last == self.applier.last_begun()
                     && self.slow_apply.confirmed(now, peer)
                 {
-                    self.hand_over_for_apply(moment, peer, actions);
+                    self.hand_over_for_apply(moment, actions);
                 }
             }
         }
     }
 
-    fn hand_over_for_apply(&mut self, moment: Moment, to: NodeId, actions: &mut Vec<Action>) {
-        let deadline = moment.now.after(self.options.raft.election_timeout_us);
-        self.step(moment, Input::TransferLeadership { to, deadline }, actions);
-        if self.changes.transfers.take_refusal().is_none() {
-            let busy_us = self.slow_apply.begin_transfer(moment.now, deadline);
+    /// Hands over to the best of the voters that have applied the batch.
+    fn hand_over_for_apply(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if let Some(to) = successors(self, moment.now).find(|id| self.slow_apply.has_confirmed(*id))
+            && self.hand_over(moment, to, actions)
+        {
+            let busy_us = self.slow_apply.begin_transfer(moment.now);
             actions.push(Action::Report(Report::HandsOverForApply { to, busy_us }));
         }
     }

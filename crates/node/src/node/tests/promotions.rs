@@ -1,0 +1,90 @@
+//! A learner is promoted only while it is close behind, and steady load does not prevent that.
+
+use super::cluster::{Cluster, elected};
+use super::hung_leader::hang;
+use super::members::named;
+use crate::internal::SharedNode;
+use crate::port::{Answer, ClientRequest, Event, RequestError, RequestToken};
+use driftless_raft::{Change, ChangeRefusal, NodeId, Time};
+
+const SECOND: u64 = 1_000_000;
+const STEP_US: u64 = SECOND / 10;
+const LEARNER: NodeId = NodeId(2);
+
+fn with_learner() -> Cluster {
+    let mut cluster = elected(1, named);
+    cluster.join(2);
+    cluster.change(1, 1, &[Change::AddLearner(LEARNER)], &[2]);
+    cluster.assert_changed(1, 1);
+    cluster
+}
+
+fn write_and_wait(cluster: &mut Cluster) {
+    cluster.propose(1, cluster.now, "command");
+    cluster.advance(STEP_US);
+}
+
+fn probe(cluster: &mut Cluster) -> bool {
+    let mut actions = Vec::new();
+    let leader = cluster.members.get_mut(&1).unwrap().node.as_mut().unwrap();
+    let is_close = leader.probe_member(Time(cluster.now), LEARNER, &mut actions);
+    cluster.carry_out(1, actions);
+    cluster.settle();
+    is_close
+}
+
+#[test]
+fn a_learner_whose_disk_hangs_is_not_promoted() {
+    let mut cluster = with_learner();
+    hang(&mut cluster, 2);
+    write_and_wait(&mut cluster);
+    cluster.advance(2 * SECOND);
+
+    cluster.change(1, 2, &[Change::Promote(LEARNER)], &[]);
+    cluster.advance(SECOND);
+    let refusal = RequestError::Change(ChangeRefusal::NotCaughtUp(LEARNER));
+    assert_eq!(cluster.answer(1, 2), Some(&Answer::Refused(refusal)));
+}
+
+/// The learner never has all committed entries, because each sync ends a fixed time after its beginning.
+#[test]
+fn a_slow_learner_is_promoted_under_steady_load_unless_it_is_ten_timeouts_behind() {
+    for (lag_steps, is_promoted) in [(3, true), (15, true), (40, true), (110, false)] {
+        let mut cluster = with_learner();
+        hang(&mut cluster, 2);
+        for step in 0..500 {
+            write_and_wait(&mut cluster);
+            let waiting = cluster.members.get_mut(&2).unwrap().stalled.as_mut().unwrap();
+            let ended = waiting.drain(..waiting.len().saturating_sub(lag_steps));
+            cluster.queue.extend(ended.map(|done| (2, Event::Log(done))));
+            if step == 20 {
+                let request = ClientRequest::PromoteWhenReady {
+                    token: RequestToken(2),
+                    learners: vec![LEARNER],
+                };
+                cluster.queue.push_back((1, Event::Client(request)));
+            }
+        }
+        let membership = cluster.running(1).raft().membership();
+        assert_eq!(membership.is_voter(LEARNER), is_promoted, "{lag_steps} steps behind");
+    }
+}
+
+#[test]
+fn a_learner_that_has_applied_only_the_entries_of_a_minute_ago_has_no_proof() {
+    let mut cluster = with_learner();
+    cluster.block([2]);
+    for step in 0..900 {
+        write_and_wait(&mut cluster);
+        if step == 600 {
+            cluster.end_batch(2);
+        }
+        assert!(!probe(&mut cluster), "step {step}");
+    }
+
+    cluster.unblock(2);
+    assert!((0..5).any(|_| {
+        write_and_wait(&mut cluster);
+        probe(&mut cluster)
+    }));
+}
