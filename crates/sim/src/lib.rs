@@ -108,6 +108,7 @@ pub mod history;
 pub mod internal;
 mod invariants;
 pub mod linearizable;
+mod majority;
 pub mod observer;
 mod operator;
 mod outage;

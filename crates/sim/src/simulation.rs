@@ -13,6 +13,7 @@ use crate::engine::event::{FaultEvent, OperatorEvent, Phase, SimEvent};
 use crate::engine::trace::Narrator;
 use crate::erased::Workloads;
 use crate::faults::{Faults, Spoil, schedule_plan};
+use crate::majority::HealthyMajority;
 use crate::observer::{Observation, Observer};
 use crate::operator::Operator;
 use crate::outage::Outage;
@@ -62,6 +63,7 @@ struct Simulation<'a> {
     system: System<'a>,
     faults: Faults<'a>,
     outage: Outage,
+    majority: HealthyMajority,
     final_checks: FinalChecks,
 }
 
@@ -97,7 +99,13 @@ impl<'a> Simulation<'a> {
         }
 
         let system = System { cluster, clients, operator };
-        Self { system, faults, outage, final_checks: FinalChecks::default() }
+        Self {
+            system,
+            faults,
+            outage,
+            majority: HealthyMajority::default(),
+            final_checks: FinalChecks::default(),
+        }
     }
 
     fn run(mut self) -> Outcome {
@@ -175,6 +183,9 @@ impl<'a> Simulation<'a> {
             }
             SimEvent::Socket(event) => system.clients.on_socket(&mut system.cluster, event),
             SimEvent::Operator(event) => system.operator.on_event(&mut system.cluster, &event),
+            SimEvent::Fault(FaultEvent::EndFaults) if self.majority.is_planned(&system.cluster) => {
+                self.majority.advance(system)
+            }
             SimEvent::Fault(event @ FaultEvent::EndFaults) => {
                 self.faults.on_event(system, event)?;
                 let cluster = &mut system.cluster;
@@ -189,6 +200,7 @@ impl<'a> Simulation<'a> {
             SimEvent::BackUp => {
                 system.operator.backups.on_timer(&mut system.cluster, system.clients.workloads())
             }
+            SimEvent::Majority => self.majority.advance(system),
             SimEvent::Outage => self.outage.advance(system),
             SimEvent::Fault(event) => self.faults.on_event(system, event),
             SimEvent::StopClients => {

@@ -27,6 +27,8 @@ macro_rules! stalls {
 }
 
 stalls! {
+    Majority: "A healthy majority does not serve in time",
+    Promotion: "A learner is promoted while it is far behind",
     Service: "A group does not serve under lasting faults",
     DistantWinner: "A member behind slow links wins each election against slow disks",
     TinyWindow: "A host with a tiny window does not catch up under packet loss",

@@ -88,7 +88,11 @@ pub(crate) fn owing_replicas(
 }
 
 /// Whether each zone that must store an entry has a working voter.
-fn covers_zones(membership: &Membership, zones: u64, is_working: impl Fn(NodeId) -> bool) -> bool {
+pub(crate) fn covers_zones(
+    membership: &Membership,
+    zones: u64,
+    is_working: impl Fn(NodeId) -> bool,
+) -> bool {
     let voters = || membership.voters.iter().copied().filter(|id| !membership.is_witness(*id));
     let covered =
         |id| voters().any(|other| is_working(other) && zone(other, zones) == zone(id, zones));

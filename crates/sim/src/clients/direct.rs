@@ -499,6 +499,7 @@ impl DirectClients {
             if self
                 .pending
                 .values()
+                .filter(|pending| matches!(pending.sender, Sender::Probe { .. }))
                 .any(|pending| pending.receiver == replica && pending.is_read == is_read)
             {
                 has_served = false;

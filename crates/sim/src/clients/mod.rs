@@ -330,6 +330,13 @@ impl<'a> Clients<'a> {
         clients.direct.probe(cluster, self.workloads.of(replica.group), replica, since, timeout_us)
     }
 
+    /// Whether each remote client of `group` has been served a command and a query that it has sent since this time.
+    /// Otherwise it sends them in its next turn.
+    pub(crate) fn probe_remotely(&mut self, group: GroupId, since: WorldTime) -> bool {
+        let remote = self.groups.get_mut(&group).and_then(|clients| clients.remote.as_mut());
+        remote.is_none_or(|remote| remote.probe(since))
+    }
+
     fn group(&mut self, group: GroupId) -> &mut GroupClients<'a> {
         self.groups.get_mut(&group).expect("the group has clients")
     }

@@ -8,6 +8,7 @@ use crate::clients::ports::{GREEDY, Ports};
 use crate::clients::streams::Streams;
 use crate::cluster::Cluster;
 use crate::describe::{describe_call, describe_delivery};
+use crate::engine::clock::WorldTime;
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent};
 use crate::engine::network::{End, Process};
 use crate::erased::RemoteApp;
@@ -24,6 +25,7 @@ use std::time::Duration;
 /// About so many times, a client begins calls in a run.
 const TURNS: u64 = 30;
 const TIMEOUTS_US: [u64; 5] = [3_000, 100_000, 1_000_000, 5_000_000, 10_000_000];
+const PROBE_TIMEOUT_US: u64 = 10_000_000;
 const SUBSCRIPTIONS_MAX: usize = 3;
 /// How late an event may be after all faults. It is less than the time after which a port ends a waiter.
 const EVENT_LATE_US: u64 = 20_000_000;
@@ -59,6 +61,22 @@ struct RemoteClient {
     waits: BTreeMap<u64, (Bytes, u64, u64)>,
     /// After the last call: the first step whose events have not arrived, and since when.
     missing: Option<(u64, Time)>,
+    probe: Option<Probe>,
+}
+
+/// A command and a query that a healthy majority must serve.
+struct Probe {
+    since: WorldTime,
+    /// The key of the first call that counts.
+    first_call: u64,
+    has_written: bool,
+    has_read: bool,
+}
+
+impl Probe {
+    fn is_served(&self) -> bool {
+        self.has_written && self.has_read
+    }
 }
 
 impl RemoteClient {
@@ -74,7 +92,18 @@ impl RemoteClient {
         let (calls, submitted, connection, wake_at, last_call) = Default::default();
         let (waits, missing) = Default::default();
         let given = cluster.committed.iter().collect();
-        Self { caller, given, calls, submitted, connection, wake_at, last_call, waits, missing }
+        Self {
+            caller,
+            given,
+            calls,
+            submitted,
+            connection,
+            wake_at,
+            last_call,
+            waits,
+            missing,
+            probe: None,
+        }
     }
 
     fn wait(&mut self, now: Time, (topic, after, mark): (Bytes, u64, u64)) {
@@ -105,7 +134,9 @@ impl<'a> RemoteClients<'a> {
         app: Box<dyn RemoteApp + 'a>,
     ) -> Self {
         let mut random = Random::new(seed ^ 0x7265_6d6f_7465);
-        let mut tight_or = |tight, usual| if random.chance(1, 4) { tight } else { usual };
+        let mut tight_or = |tight, usual| {
+            if random.chance(1, 4) && !cluster.has_default_options { tight } else { usual }
+        };
         let limits = Limits {
             cluster: CLUSTER,
             command_bytes_max: 2 << 20,
@@ -121,7 +152,8 @@ impl<'a> RemoteClients<'a> {
         }
         // The replies of a few commands then end a batch early. If each batch took seconds, a member would catch up
         // for hours.
-        cluster.apply_bytes_max = (random.chance(1, 2) && !cluster.has_slow_outage).then_some(500);
+        let needs_large_batches = cluster.has_slow_outage || cluster.has_default_options;
+        cluster.apply_bytes_max = (random.chance(1, 2) && !needs_large_batches).then_some(500);
         let are_sessions_too_short =
             limits.session_timeout.as_secs() == 1 && cluster.distance.latency_spread_us > 0;
         let are_sessions_too_few = limits.sessions_max == 4;
@@ -145,6 +177,39 @@ impl RemoteClients<'_> {
             return self.clients.iter().all(|client| client.calls.is_empty());
         }
         self.clients.iter().all(|it| it.is_done() && self.first_missing(it).is_none())
+    }
+
+    /// See [`Clients::probe_remotely`](super::Clients::probe_remotely).
+    pub(super) fn probe(&mut self, since: WorldTime) -> bool {
+        let mut are_served = true;
+        for client in &mut self.clients {
+            client.probe.take_if(|probe| probe.since != since);
+            let new =
+                Probe { since, first_call: client.submitted, has_written: false, has_read: false };
+            are_served &= client.probe.get_or_insert(new).is_served();
+        }
+        are_served
+    }
+
+    /// Sends the calls of a probe, unless they are open or served.
+    fn send_probe(&mut self, cluster: &mut Cluster<'_>, streams: &mut Streams, index: usize) {
+        let client = &mut self.clients[index];
+        let Some(probe) = client.probe.as_ref().filter(|probe| !probe.is_served()) else { return };
+        if client.calls.range(probe.first_call..).next().is_some() {
+            return;
+        }
+        let knows_healthy_voter = client
+            .given
+            .iter()
+            .any(|id| cluster.committed.may_lead(*id) && !cluster.lasting.failed.contains_key(id));
+        if knows_healthy_voter {
+            let command = self.ports.app.command(&mut self.ports.random);
+            for wish in [Wish::Call(command), Wish::Query(Bytes::new())] {
+                client.submit(Time(cluster.now), wish, PROBE_TIMEOUT_US, self.acknowledged);
+            }
+        } else if client.calls.is_empty() {
+            self.restart(cluster, streams, index);
+        }
     }
 
     pub(super) fn on_remote_event(
@@ -260,6 +325,7 @@ impl RemoteClients<'_> {
         let (now, is_last) = (Time(cluster.now), cluster.phase >= Phase::Converging);
         let think_us = 2 * cluster.plan.active_us / TURNS;
         if cluster.phase == Phase::Outage {
+            self.send_probe(cluster, streams, index);
             return cluster
                 .after(think_us, SimEvent::remote(self.ports.group, RemoteEvent::Turn(index)));
         }
@@ -429,6 +495,13 @@ impl RemoteClients<'_> {
             .unless(is_served || client.last_call.is_none_or(|first| done.key < first), || {
                 describe_call(done)
             })?;
+        if let Some(probe) = &mut client.probe
+            && is_served
+            && done.key >= probe.first_call
+        {
+            probe.has_written |= matches!(wish, Wish::Call(_));
+            probe.has_read |= matches!(wish, Wish::Query(_));
+        }
         match (wish, &done.result) {
             (Wish::Call(_) | Wish::CallOnce(..), _) => {
                 let step = self

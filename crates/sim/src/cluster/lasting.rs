@@ -3,6 +3,7 @@
 use crate::cluster::Cluster;
 use crate::cluster::running::Running;
 use crate::engine::clock::WorldTime;
+use crate::engine::event::ToProcess;
 use crate::engine::network::Replica;
 use crate::plan::outage::MemberFault;
 use crate::property::Check;
@@ -24,11 +25,24 @@ pub(crate) struct LastingFaults {
     pub(crate) loss_percent: Option<u64>,
     /// The groups whose applications run, such as lessors. Until the last step, all groups may become idle.
     pub(crate) busy_groups: BTreeSet<GroupId>,
+    /// Whether the clients continue beside the probes.
+    pub(crate) has_load: bool,
+    /// The hosted group whose learners need many seconds for a batch.
+    pub(crate) slow_learners_of: Option<GroupId>,
 }
 
 impl LastingFaults {
     pub(crate) fn is_dead(&self, id: NodeId) -> bool {
         self.failed.get(&id).is_some_and(|fault| fault.is_death())
+    }
+
+    /// Whether a fault keeps `id` from completing this work.
+    pub(super) fn blocks(&self, id: NodeId, work: &ToProcess) -> bool {
+        match self.failed.get(&id) {
+            Some(MemberFault::HungDisk) => work.needs_disk(),
+            Some(MemberFault::HungMachine) => work.is_batch(),
+            _ => false,
+        }
     }
 
     /// The additional travel time of the frames from and to `id`.
@@ -55,6 +69,8 @@ impl fmt::Display for LastingFaults {
             match fault {
                 MemberFault::Killed | MemberFault::PowerCut => write!(f, "is down.")?,
                 MemberFault::Hangs => write!(f, "hangs.")?,
+                MemberFault::HungDisk => write!(f, "has a disk that hangs.")?,
+                MemberFault::HungMachine => write!(f, "has a state machine that hangs.")?,
                 MemberFault::FullDisk => write!(f, "has a full disk.")?,
                 MemberFault::CutLinks { to_all: true, .. } => {
                     write!(f, "is cut off from all others.")?;

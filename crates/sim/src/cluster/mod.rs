@@ -53,10 +53,12 @@ use driftless_node::{RequestToken, StartMode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state that clients, operator, faults and checks act on.
+#[expect(clippy::struct_excessive_bools, reason = "independent facts about the run")]
 pub(crate) struct Cluster<'a> {
     pub(crate) plan: Plan,
     /// Set if the members are hosts.
     pub(crate) host_settings: Option<HostSettings>,
+    pub(crate) has_default_options: bool,
     /// Replaces the default of the members' option.
     pub(crate) apply_bytes_max: Option<u64>,
     /// Whether the outage makes disks or state machines slow.
@@ -120,7 +122,8 @@ pub(crate) enum JobOutcome<T> {
 impl<'a> Cluster<'a> {
     /// The initial members of `scenario`, before their processes start.
     pub(crate) fn new(scenario: Scenario, mut random: Random) -> Self {
-        let Scenario { plan, distance, impairments, host_settings, outage } = scenario;
+        let Scenario { plan, distance, impairments, host_settings, outage, has_default_options } =
+            scenario;
         let stays_full = outage
             .iter()
             .any(|step| matches!(step.kind, StepKind::Fail { how: MemberFault::FullDisk, .. }));
@@ -134,7 +137,8 @@ impl<'a> Cluster<'a> {
         };
         let members = ids.map(initial_member).collect();
         Self {
-            keeps_space: stays_full || plan.seed.is_multiple_of(3),
+            has_default_options,
+            keeps_space: has_default_options || stays_full || plan.seed.is_multiple_of(3),
             now: 0,
             phase: Phase::Faults,
             faults_ended_at: 0,
@@ -184,7 +188,8 @@ impl Cluster<'_> {
 
     /// Whether the clients of `group` still begin requests of their own accord.
     pub(crate) fn has_load(&self, group: GroupId) -> bool {
-        self.phase < Phase::Outage && !self.doomed_groups.contains(&group)
+        (self.phase < Phase::Outage || self.lasting.has_load)
+            && !self.doomed_groups.contains(&group)
     }
 
     /// Takes the earliest event, and advances the time to it.

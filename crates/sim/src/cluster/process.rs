@@ -11,6 +11,9 @@ use crate::report::Situation;
 use driftless_node::raft::{NodeId, Role};
 use std::collections::VecDeque;
 
+/// How often work that hangs looks whether its fault has ended.
+const HUNG_WORK_RETRY_US: u64 = 200_000;
+
 impl Cluster<'_> {
     /// Returns an event if its process can handle it now. Events for an earlier process are dropped, and
     /// events for a paused process or a stalled disk wait.
@@ -28,6 +31,10 @@ impl Cluster<'_> {
                 }
                 self.running(process).delayed.push_back(what);
             }
+            return None;
+        }
+        if self.lasting.blocks(process.member, &what) {
+            self.after(HUNG_WORK_RETRY_US, SimEvent::Process(process, what));
             return None;
         }
         let stalled_until = self.members[&process.member].disk_stalled_until;

@@ -123,6 +123,12 @@ impl Cluster<'_> {
         let id = start.process.member;
         let Opened { log, identity, groups } = opened;
         let mut options = options(id, &self.plan);
+        if self.has_default_options {
+            let defaults = Config::new(id);
+            options.raft.election_jitter_us = defaults.election_jitter_us;
+            options.raft.catch_up_entries_max = defaults.catch_up_entries_max;
+            options.raft.election_rank = self.plan.election_rank(id);
+        }
         options.apply_bytes_max = self.apply_bytes_max.unwrap_or(options.apply_bytes_max);
         options.compare_every_us = self.comparison_interval_us.unwrap_or(options.compare_every_us);
         // Half of the witnesses learn from their peers that they are witnesses.

@@ -23,6 +23,8 @@ pub(crate) enum SimEvent {
     BackUp,
     /// The outage continues.
     Outage,
+    /// The check of a healthy majority continues.
+    Majority,
     /// Clients stop sending requests.
     StopClients,
     /// Check whether the cluster has recovered.
@@ -134,6 +136,15 @@ impl ToProcess {
             _ => false,
         }
     }
+
+    /// Whether the event ends a batch of a state machine.
+    pub(crate) fn is_batch(&self) -> bool {
+        match self {
+            Self::Single(SingleWork::Apply) => true,
+            Self::Host(HostWork::Job(job)) => job.kind == JobKind::Apply,
+            _ => false,
+        }
+    }
 }
 
 /// An event for a connection between members.
@@ -224,7 +235,7 @@ pub(crate) enum Phase {
     Faults,
     /// Faults have ended, clients still send requests.
     NoFaults,
-    /// Faults stay, and only probes send requests. `NoFaults` follows once more.
+    /// Faults stay, and probes send requests. `NoFaults` follows once more.
     Outage,
     /// Clients have stopped; all members must agree.
     Converging,

@@ -1,6 +1,7 @@
 //! Injects the faults of a plan, and ends them.
 
 mod divergence;
+pub(crate) mod lasting;
 pub(crate) mod lost_disks;
 pub(crate) mod processes;
 mod rot;
@@ -324,33 +325,39 @@ fn end_all_faults(system: &mut System<'_>) -> Result<(), Breach> {
     }
     system.cluster.reconnect_all();
     for id in system.cluster.all_members() {
-        let member = system.cluster.member(id);
-        member.disk_slowness = 1;
-        member.disk_stalled_until = 0;
-        member.disk_is_full = false;
-        let disk = &member.disk.memory;
-        disk.limit_bytes(None);
-        disk.fail_syncs(0);
-        disk.lose_writes(0);
-        disk.power_cut_after(u64::MAX);
-        set_clock_rate(&mut system.cluster, id, 1_000_000);
-        let paused: Option<Process> = system.cluster.members[&id].process();
-        if let Some(process) = paused {
-            system.resume(process)?;
-        }
-        if system.cluster.members[&id].is_damaged() {
-            // The operator replaces the disk, even if the member has not detected the
-            // damage.
-            system.end_process(id, false);
-            system.cluster.replace_disk(system.clients.workloads(), id);
-        }
+        repair(system, id)?;
         let back_us = system.cluster.random.below(100_000);
         system.cluster.schedule_start(id, back_us);
     }
     Ok(())
 }
 
-pub(crate) fn fill_disk(cluster: &mut Cluster<'_>, id: NodeId, for_us: u64, spare_bytes: u64) {
+/// Ends the faults of a member's disk, clock and process. A member that is down must still be started.
+pub(crate) fn repair(system: &mut System<'_>, id: NodeId) -> Result<(), Breach> {
+    let member = system.cluster.member(id);
+    member.disk_slowness = 1;
+    member.disk_stalled_until = 0;
+    member.disk_is_full = false;
+    let disk = &member.disk.memory;
+    disk.limit_bytes(None);
+    disk.fail_syncs(0);
+    disk.lose_writes(0);
+    disk.power_cut_after(u64::MAX);
+    set_clock_rate(&mut system.cluster, id, 1_000_000);
+    let paused: Option<Process> = system.cluster.members[&id].process();
+    if let Some(process) = paused {
+        system.resume(process)?;
+    }
+    if system.cluster.members[&id].is_damaged() {
+        // The operator replaces the disk, even if the member has not detected the
+        // damage.
+        system.end_process(id, false);
+        system.cluster.replace_disk(system.clients.workloads(), id);
+    }
+    Ok(())
+}
+
+fn fill_disk(cluster: &mut Cluster<'_>, id: NodeId, for_us: u64, spare_bytes: u64) {
     let member = cluster.member(id);
     member.disk_is_full = true;
     let disk = &member.disk.memory;

@@ -82,7 +82,7 @@ impl KnownGroups {
         Ok(())
     }
 
-    pub(super) fn pick(&self, random: &mut Random) -> Option<GroupId> {
+    pub(crate) fn pick(&self, random: &mut Random) -> Option<GroupId> {
         self.live.iter().nth(random.below(self.live.len() as u64) as usize).copied()
     }
 }

@@ -48,7 +48,7 @@ impl PlannedMoves {
 
 impl Operator {
     /// Orders a move, unless that request is open.
-    pub(super) fn repeat_move(
+    pub(crate) fn repeat_move(
         &mut self,
         cluster: &mut Cluster<'_>,
         group: GroupId,

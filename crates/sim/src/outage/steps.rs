@@ -2,11 +2,11 @@
 
 use crate::checks::service::{owing_replicas, works};
 use crate::cluster::Cluster;
-use crate::faults::fill_disk;
+use crate::faults::lasting::fail;
 use crate::faults::lost_disks::{lose_disk, may_lose_disk};
 use crate::faults::processes::crash;
 use crate::observer::EventKind;
-use crate::plan::outage::{MemberFault, OutageStep, StepKind};
+use crate::plan::outage::{OutageStep, StepKind};
 use crate::system::System;
 use driftless_node::raft::NodeId;
 
@@ -79,29 +79,5 @@ fn can_spare(cluster: &Cluster<'_>, id: NodeId) -> bool {
         cluster.current_members().filter(|id| works(cluster, *id)).count() > 2
     } else {
         !owing_replicas(cluster, cluster.main_group(), Some(id)).is_empty()
-    }
-}
-
-/// The ends that these faults schedule have no effect during an outage.
-fn fail(system: &mut System<'_>, id: NodeId, how: MemberFault) {
-    let cluster = &mut system.cluster;
-    cluster.log(|| format!("member {id} fails for good"));
-    cluster.lasting.failed.insert(id, how);
-    match how {
-        MemberFault::Killed => crash(system, id, false, 0),
-        MemberFault::PowerCut => crash(system, id, true, 0),
-        MemberFault::Hangs => {
-            cluster.member(id).running.as_mut().expect("it has worked").paused = true;
-        }
-        MemberFault::FullDisk => fill_disk(cluster, id, 0, 0),
-        MemberFault::CutLinks { to_all, outbound, inbound } => {
-            let pick = cluster.random.draw();
-            let chosen = cluster.any_member(pick, &[id]).map(|process| process.member);
-            let is_peer = |other| to_all || Some(other) == chosen;
-            cluster.disconnect(0, |from, to| {
-                outbound && from == id && is_peer(to) || inbound && to == id && is_peer(from)
-            });
-        }
-        MemberFault::SlowLinks { .. } => {}
     }
 }

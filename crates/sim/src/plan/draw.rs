@@ -89,7 +89,7 @@ impl Plan {
     }
 
     /// A clock rate within the bounds of this plan.
-    fn draw_clock_rate(&self, random: &mut Random) -> u64 {
+    pub(super) fn draw_clock_rate(&self, random: &mut Random) -> u64 {
         let bound = self.lease_drift_ppm.map_or(1_000, u64::from);
         match random.below(4) {
             0 => SECOND - bound,

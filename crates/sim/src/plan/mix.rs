@@ -3,6 +3,7 @@
 //! Runs with a few kinds reach further states than runs with a little of each. The kinds are chosen
 //! independently, so any two of them meet in a campaign. This drawing may change in any release.
 
+use crate::plan::defaults::has_default_options;
 use crate::plan::distance::Distance;
 use crate::plan::draw::KINDS;
 use crate::plan::impairment::{
@@ -38,7 +39,15 @@ impl Scenario {
             impairments: Vec::new(),
             outage: Vec::new(),
             host_settings: None,
+            has_default_options: has_default_options(seed),
         };
+
+        if scenario.has_default_options {
+            scenario.plan.use_default_options(random);
+            scenario.draw_planned_faults(random);
+            scenario.draw_impairments(random);
+            return scenario;
+        }
 
         // The check of a witness needs runs in which nothing else fails.
         if seed < SLOW_SNAPSHOT_SEEDS.start && seed % 16 == 15 {

@@ -4,6 +4,7 @@
 //! The faults are a list, so that a failing run can be reduced by leaving some of them out
 //! while everything else stays the same.
 
+pub(crate) mod defaults;
 pub(crate) mod distance;
 mod draw;
 mod fault;
@@ -60,7 +61,7 @@ pub struct Plan {
     /// How long a client waits for an answer.
     #[doc(alias = "request_timeout_us")]
     pub patience_us: u64,
-    /// The election timeout; its random part is as long.
+    /// The election timeout. Its random part is as long, except in a [`Scenario`](crate::Scenario) with default options.
     pub election_timeout_us: u64,
     /// The heartbeat interval.
     pub heartbeat_interval_us: u64,

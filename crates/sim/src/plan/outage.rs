@@ -47,6 +47,10 @@ pub(crate) enum MemberFault {
     Killed,
     PowerCut,
     Hangs,
+    /// Its disk completes nothing.
+    HungDisk,
+    /// Its state machines finish no batch.
+    HungMachine,
     FullDisk,
     /// Its links to all members or to one member carry nothing, in one or both directions.
     CutLinks {

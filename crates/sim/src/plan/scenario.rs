@@ -5,6 +5,7 @@ use crate::plan::distance::Distance;
 use crate::plan::impairment::Impairment;
 use crate::plan::outage::OutageStep;
 use crate::random::Random;
+use driftless_host::internal::WAKING_MAX;
 use std::fmt;
 
 /// All settings and faults of one simulation.
@@ -12,6 +13,9 @@ use std::fmt;
 /// Its faults are numbered from 0: first those of the plan, then the impairments, then the packet losses, and
 /// last the steps of its *outage*. These are faults that stay, under which the cluster must serve. Only
 /// [`Scenario::draw`] adds an outage.
+///
+/// Half of the drawn scenarios have the default options instead of an outage. After their faults, a majority of the
+/// members is healed, and must serve within fifteen election timeouts while all others fail.
 #[derive(Clone, Debug)]
 pub struct Scenario {
     /// The members, their settings, and most faults.
@@ -23,6 +27,8 @@ pub struct Scenario {
     pub(crate) outage: Vec<OutageStep>,
     /// Set if the members are hosts.
     pub(crate) host_settings: Option<HostSettings>,
+    /// Whether the options that the plan lacks are the shipped ones, and the faults end in a healthy majority.
+    pub(crate) has_default_options: bool,
 }
 
 /// The settings that only a cluster of hosts has.
@@ -40,7 +46,14 @@ impl From<Plan> for Scenario {
     fn from(plan: Plan) -> Self {
         let distance = Distance::of(plan.seed);
         let impairments = plan.impairments_of_seed();
-        Self { plan, distance, impairments, outage: Vec::new(), host_settings: None }
+        Self {
+            plan,
+            distance,
+            impairments,
+            outage: Vec::new(),
+            host_settings: None,
+            has_default_options: false,
+        }
     }
 }
 
@@ -76,14 +89,17 @@ impl Scenario {
         plan.readmits = true;
         plan.zones = 1;
         // All groups share these limits.
-        plan.pending_bytes_max *= 4;
+        if !self.has_default_options {
+            plan.pending_bytes_max *= 4;
+        }
         plan.reserve_bytes = plan.segment_bytes / 2;
         // The last checks wait several times until all groups are idle.
         plan.settle_us += 200 * plan.election_timeout_us;
         let mut random = Random::new(plan.seed ^ u64::from_le_bytes(*b"on hosts"));
+        let waking: &[usize] = if self.has_default_options { &[WAKING_MAX] } else { &[2, 8, 1024] };
         self.host_settings = Some(HostSettings {
             groups: if plan.seed % 17 == 3 { 100 } else { 8 },
-            waking_max: *random.pick(&[2, 8, 1024]).expect("not empty"),
+            waking_max: *random.pick(waking).expect("not empty"),
         });
         self
     }

@@ -12,14 +12,26 @@ use driftless_node::raft::Index;
 
 /// The CPU time that each job reports.
 const BUSY_US: u64 = 100;
+/// The time that a slow learner takes for a batch.
+const SLOW_LEARNER_US: u64 = 12_000_000;
 
 impl Cluster<'_> {
     pub(crate) fn queue_job(&mut self, process: Process, job: Job) {
         let takes_us = match job.kind {
+            JobKind::Apply if self.is_of_slow_learner(process, &job) => SLOW_LEARNER_US,
             JobKind::Apply => self.apply_us(process.member),
             JobKind::Files => self.file_job_us(process.member),
         };
         self.after(takes_us, SimEvent::host(process, HostWork::Job(job)));
+    }
+
+    fn is_of_slow_learner(&mut self, process: Process, job: &Job) -> bool {
+        let Some(group) = self.lasting.slow_learners_of else { return false };
+        let core = &self.host(process).core;
+        core.group_in(job.slot) == Some(group)
+            && core
+                .node(group)
+                .is_some_and(|node| !node.raft().membership().is_voter(node.raft().id()))
     }
 
     pub(crate) fn run_job(

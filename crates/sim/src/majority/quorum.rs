@@ -1,0 +1,68 @@
+//! Decides whether some members suffice for a group, whatever the others do.
+
+use crate::checks::service::covers_zones;
+use crate::cluster::Cluster;
+use crate::cluster::member::DiskDamage;
+use crate::engine::network::Replica;
+use driftless_node::internal::SharedNode;
+use driftless_node::raft::internal::may_vote;
+use driftless_node::raft::{GroupId, Membership, NodeId, Position};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A healthy member with intact data.
+struct Voter {
+    replica: Replica,
+    last: Position,
+    membership: Membership,
+}
+
+/// The data voters of `group` in the `healthy` processes. There are none unless these processes have a quorum and
+/// the required zones of every membership that may be in force, and a data voter that this quorum can elect.
+pub(super) fn healthy_voters(
+    cluster: &mut Cluster<'_>,
+    group: GroupId,
+    healthy: &BTreeSet<NodeId>,
+) -> Vec<Replica> {
+    let intact = intact_members(cluster, group, healthy);
+    let candidates = intact.iter().filter(|(id, voter)| voter.membership.may_lead(**id));
+    let Some((_, newest)) = candidates.max_by_key(|(_, voter)| voter.last) else {
+        return Vec::new();
+    };
+
+    let initial = if group == cluster.main_group() { &cluster.initial } else { &newest.membership };
+    let initial = initial.clone();
+    let mut possible: Vec<_> = cluster.checker(group).memberships_possible(&initial).collect();
+    possible.push(newest.membership.clone());
+    for membership in &possible {
+        let can_elect = membership
+            .is_quorum(|id| intact.get(&id).is_some_and(|voter| voter.last <= newest.last));
+        let has_zones = covers_zones(membership, cluster.plan.zones, |id| intact.contains_key(&id));
+        if !can_elect || !has_zones {
+            return Vec::new();
+        }
+    }
+
+    let voters = intact.iter().filter(|(id, _)| newest.membership.may_lead(**id));
+    voters.map(|(_, voter)| voter.replica).collect()
+}
+
+fn intact_members(
+    cluster: &Cluster<'_>,
+    group: GroupId,
+    healthy: &BTreeSet<NodeId>,
+) -> BTreeMap<NodeId, Voter> {
+    let mut intact = BTreeMap::new();
+    for (replica, node) in cluster.replicas(group) {
+        let member = &cluster.members[&replica.process.member];
+        let raft = node.raft();
+        if healthy.contains(&member.id)
+            && member.damage != DiskDamage::Disk
+            && !node.is_damaged()
+            && may_vote(raft)
+        {
+            let membership = raft.membership().clone();
+            intact.insert(raft.id(), Voter { replica, last: raft.last(), membership });
+        }
+    }
+    intact
+}
