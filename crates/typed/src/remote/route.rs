@@ -17,6 +17,8 @@ pub(super) struct Route {
     /// The addresses that remain in this round.
     round: VecDeque<String>,
     rounds: u64,
+    /// How often hosts have named the members.
+    redirections: usize,
     /// The leader that a follower has named during this choice.
     leader: Option<String>,
     /// Whether the chosen member knows no leader, or follows the member that the client has just left.
@@ -94,7 +96,12 @@ impl Route {
 
     /// The host at the last address has named the members. Those that have not failed are tried next.
     pub(super) fn redirect(&mut self, welcome: &Welcome) {
-        for (_, address) in &welcome.members {
+        // Each time, another member comes first. Otherwise one that cannot serve would get the client again and again.
+        let members =
+            welcome.members.iter().cycle().skip(self.redirections % welcome.members.len().max(1));
+        self.redirections += 1;
+
+        for (_, address) in members.take(welcome.members.len()) {
             if self
                 .errors
                 .iter()
@@ -127,4 +134,31 @@ impl Route {
 /// A member may announce with a scheme the address that the client was given without one.
 fn without_scheme(address: &str) -> &str {
     address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Host 4 lacks the group, and only one of the members on the hosts 1 to 3 can serve.
+    #[test]
+    fn a_client_that_is_redirected_reaches_each_member_in_turn() {
+        let members: Vec<(u64, String)> = (1..=3).map(|id| (id, id.to_string())).collect();
+        let redirection = Welcome { members: members.clone(), ..Welcome::default() };
+        let mut route = Route::new(vec!["4".to_owned()]);
+
+        let mut used = Vec::new();
+        while used.len() < 6 {
+            let (address, _) = route.next().unwrap();
+            route.learn(&redirection);
+            if address == "4" {
+                route.redirect(&redirection);
+            } else {
+                let member = address.parse().unwrap();
+                assert!(route.accepts(&Welcome { member, ..Welcome::default() }));
+                used.push(member);
+            }
+        }
+        assert!((1..=3).all(|member| used.contains(&member)), "{used:?}");
+    }
 }
