@@ -11,6 +11,7 @@ use super::lease::Leases;
 use super::limits::Limits;
 use super::maintenance::Maintenance;
 use super::member::{Identity, LocalMember};
+use super::tokens::answer_with_time;
 use super::watch::{Watches, start_hub};
 use crate::backend::{Backend, LeaderRequestHandler};
 use crate::diagnosis::Diagnosis;
@@ -191,7 +192,11 @@ impl<B: Backend> Services<B> {
         Arc::new(move |request| {
             let shared = Arc::clone(&shared);
             Box::pin(async move {
-                match shared.diagnosis.answer_member(&request) {
+                match shared
+                    .diagnosis
+                    .answer_member(&request)
+                    .or_else(|| answer_with_time(&request))
+                {
                     Some(reply) => reply,
                     None => shared.leases.answer_member(request).await,
                 }

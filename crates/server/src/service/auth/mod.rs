@@ -96,6 +96,12 @@ impl<B: Backend> Auth<B> {
             return Ok(store);
         }
         self.member.catch_up(call).await;
+        let backend = self.member.backend();
+        if credentials.token.is_some_and(|token| {
+            self.token_user(token).is_none() && Tokens::is_genuine(token, &backend.reader().auth())
+        }) {
+            self.tokens.read_clock(backend, call.deadline).await;
+        }
         self.try_authorize(requirement, credentials)
     }
 
@@ -313,6 +319,7 @@ impl<B: Backend> Auth<B> {
                 break;
             }
         }
+        self.tokens.read_clock(self.member.backend(), call.deadline).await;
         let tokens = Arc::clone(&self.tokens);
         let token = off_thread(move || tokens.issue(&request.name, &table)).await??;
         let header = Some(self.member.header(self.member.backend().reader().revision()));

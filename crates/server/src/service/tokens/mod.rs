@@ -10,14 +10,18 @@
 //!   ends at a fixed time. For calls that read or write keys, it also ends with every change of users
 //!   and roles.
 
+mod clock;
 mod jwt;
 mod parent;
 
+pub(crate) use clock::answer_with_time;
 pub(crate) use jwt::{Algorithm, KeyError};
 pub use parent::ParentToken;
 
+use crate::backend::Backend;
 use crate::grpc::AuthToken;
 use crate::status::{Code, Status};
+use clock::LeaderClock;
 use driftless_kv::auth::{AuthTable, Caller, TokenKey};
 use jwt::Signer;
 use parking_lot::Mutex;
@@ -31,6 +35,9 @@ use tokio::time::Instant;
 
 /// The default lifetime of a token, as in etcd.
 const TTL: Duration = Duration::from_secs(300);
+
+/// A `simple` token may have been issued this far in the future.
+const CLOCK_TOLERANCE: Duration = Duration::from_secs(60);
 
 /// The latest end of a token, in seconds since 1970: the last second of the year 9999.
 const END_MAX: u64 = 253_402_300_799;
@@ -95,6 +102,8 @@ pub(super) struct Tokens {
     /// any text, so they are not kept.
     ineffective: Mutex<HashSet<u64>>,
     hasher: RandomState,
+    /// With `jwt`, it is never read, and so is the clock of this member.
+    clock: LeaderClock,
 }
 
 #[derive(Default)]
@@ -138,6 +147,7 @@ impl Tokens {
             verified: Mutex::default(),
             ineffective: Mutex::default(),
             hasher: RandomState::new(),
+            clock: LeaderClock::default(),
         }
     }
 
@@ -162,12 +172,28 @@ impl Tokens {
         matches!(self.kind, TokenType::Jwt(_))
     }
 
+    /// Reads the leader's clock, if the tokens are dated by it.
+    pub(super) async fn read_clock(&self, backend: &impl Backend, deadline: Instant) {
+        if matches!(self.kind, TokenType::Simple { .. }) {
+            self.clock.read(backend, deadline).await;
+        }
+    }
+
+    /// Whether a member has issued this `simple` token, whether or not it has ended.
+    pub(super) fn is_genuine(token: &AuthToken, table: &AuthTable) -> bool {
+        shared_signer(table).is_some_and(|signer| signer.verify(token.as_str()).is_some())
+    }
+
     /// Issues a token for a user whose password was verified in this state. The names of the content are
     /// etcd's.
     pub(super) fn issue(&self, user: &str, table: &AuthTable) -> Result<String, Status> {
+        let now = self.clock.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
         let sign = |signer: &Signer, ttl: Duration| {
-            let ends = seconds_since_1970().saturating_add(ttl.as_secs()).min(END_MAX);
-            let claims = json!({ "username": user, "revision": table.revision(), "exp": ends });
+            let ends = now.saturating_add(ttl.as_secs()).min(END_MAX);
+            let mut claims = json!({ "username": user, "revision": table.revision(), "exp": ends });
+            if !self.end_with_changes() {
+                claims["iat"] = now.into();
+            }
             signer.sign(&claims).ok_or(VERIFY_ONLY)
         };
         match &self.kind {
@@ -224,9 +250,15 @@ impl Tokens {
         };
         let user = claims.get("username")?.as_str()?.to_owned();
         let revision = claims.get("revision")?.as_u64()?;
+        // If the estimate of the clock is behind, the token would last too long.
+        let wall_clock = self.clock.now();
+        let issued = claims.get("iat").and_then(time).filter(|_| !self.end_with_changes());
+        if issued.is_some_and(|issued| issued > wall_clock + CLOCK_TOLERANCE) {
+            return None;
+        }
         // Other programs may issue tokens without an end.
         let left = match claims.get("exp") {
-            Some(exp) => Some(time(exp)?.duration_since(SystemTime::now()).ok()?),
+            Some(exp) => Some(time(exp)?.duration_since(wall_clock).ok()?),
             None => None,
         };
         let left = match (&self.kind, left) {
@@ -251,10 +283,6 @@ fn shared_signer(table: &AuthTable) -> Option<Signer> {
 /// A time in a token. As in etcd, a fraction of a second is dropped.
 fn time(value: &Value) -> Option<SystemTime> {
     UNIX_EPOCH.checked_add(Duration::from_secs(value.as_f64()? as u64))
-}
-
-fn seconds_since_1970() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
 /// A random key for the tokens of a cluster.
@@ -314,6 +342,29 @@ mod tests {
         assert!(Tokens::new(TokenType::default()).verify(&issued, &users).is_some());
         assert!(Tokens::new(TokenType::default()).verify(&issued, &table(2, &[])).is_none());
         assert!(tokens.verify(&token("no.token.x"), &users).is_none());
+    }
+
+    #[tokio::test]
+    async fn a_simple_token_is_dated_by_the_clock_of_the_leader() {
+        let users = table(1, &[]);
+        for issuer_s in [-86_400, 0, 600] {
+            let issuer = Tokens::new(TokenType::default());
+            issuer.clock.set_ahead_ms(issuer_s * 1_000);
+            let issued = token(&issuer.issue("root", &users).unwrap());
+            assert!(Tokens::is_genuine(&issued, &users));
+
+            for (later_s, is_valid) in
+                [(-600, false), (-30, true), (0, true), (200, true), (302, false)]
+            {
+                let verifier = Tokens::new(TokenType::default());
+                verifier.clock.set_ahead_ms((issuer_s + later_s) * 1_000);
+                assert_eq!(
+                    verifier.verify(&issued, &users).is_some(),
+                    is_valid,
+                    "after {later_s} s"
+                );
+            }
+        }
     }
 
     #[tokio::test]
