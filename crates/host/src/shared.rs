@@ -31,6 +31,8 @@ pub(crate) struct Shared {
     pub(crate) wall_clock: Duration,
     /// How often the process has been paused. A member compares it in its next turn, so a pause wakes no group.
     pub(crate) pauses: u64,
+    /// Whether the connection to another host waits for the disk. The member of the directory sets this.
+    pub(crate) has_waiting_handshake: bool,
     /// Set while another cluster seems to have replaced that of this host (`core/reconcile.rs`).
     pub(crate) is_superseded: bool,
     random: Random,
@@ -98,6 +100,7 @@ impl Shared {
             now: moment.now,
             wall_clock: Duration::ZERO,
             pauses: 0,
+            has_waiting_handshake: false,
             is_superseded: false,
             random: Random::new(moment.random),
             connections: Connections::new(options.raft.election_timeout_us, chunk_bytes),

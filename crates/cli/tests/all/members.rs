@@ -98,6 +98,29 @@ fn check_errors_of_unknown_member(cluster: &Cluster) {
 }
 
 #[test]
+fn members_that_exchange_their_addresses_find_each_other() {
+    let mut cluster = Cluster::of_three();
+    cluster.exec(&["put", "a", "1"]);
+    let names = ["n1", "n2", "n3"];
+    for name in names {
+        cluster.stop(name);
+    }
+
+    let ports = names.map(|name| cluster.place(name).2);
+    for at in 0..3 {
+        cluster.places[at].2 = ports[(at + 1) % 3];
+    }
+    let all = cluster.initial_cluster(3);
+    for name in names {
+        cluster.start(name, "new", &all, &[]);
+    }
+    for name in names {
+        cluster.expect_ready(name);
+    }
+    assert_eq!(cluster.exec(&["get", "a", "--value-only"]), "1\n");
+}
+
+#[test]
 fn a_member_moves_to_another_address_and_whole_clusters_restart() {
     let mut cluster = Cluster::of_three();
     cluster.exec(&["put", "a", "1"]);

@@ -420,7 +420,7 @@ impl<M: StateMachine> Builder<M> {
         let mut links = LinkContext::new(inbox, counters, LinkLimits::default(), self.security);
         links.http = self.http;
         let links = Arc::new(links);
-        let dialler = Dialler::new(links.clone());
+        let dialler = Dialler::new(links.clone(), node_id);
         let Assembled { consensus, handle, ended } =
             assembly.finish(node, self.machine, log, snapshots, dialler);
         let hints: Hints = Box::new(move |report, status| {

@@ -34,14 +34,15 @@ pub(crate) struct Dialler {
 
 /// How the peers are connected.
 enum Network {
-    Sockets(Arc<LinkContext>),
+    /// With the ID of this member, which the node dials for a lookup.
+    Sockets(Arc<LinkContext>, NodeId),
     /// The peers are in this process. Addresses are ignored.
     Local(LocalDialler),
 }
 
 impl Dialler {
-    pub(crate) fn new(context: Arc<LinkContext>) -> Self {
-        Self { network: Network::Sockets(context), dialled: BTreeMap::new() }
+    pub(crate) fn new(context: Arc<LinkContext>, own: NodeId) -> Self {
+        Self { network: Network::Sockets(context, own), dialled: BTreeMap::new() }
     }
 
     /// A dialler for members in the same process.
@@ -52,9 +53,14 @@ impl Dialler {
     /// Keeps a link to `peer` open at this address. Closes a link to its previous address.
     pub(crate) fn dial(&mut self, peer: NodeId, address: String) {
         let task = match &self.network {
-            Network::Local(_) if self.dialled.contains_key(&peer) => return,
+            Network::Local(local) if peer == local.node_id || self.dialled.contains_key(&peer) => {
+                return;
+            }
             Network::Local(local) => tokio::spawn(local.clone().dial(peer)),
-            Network::Sockets(context) => tokio::spawn(dial(context.clone(), peer, address)),
+            Network::Sockets(context, own) if peer == *own => {
+                tokio::spawn(dial_once(context.clone(), peer, address))
+            }
+            Network::Sockets(context, _) => tokio::spawn(dial(context.clone(), peer, address)),
         };
         if let Some(previous) = self.dialled.insert(peer, task) {
             previous.abort();
@@ -72,6 +78,13 @@ impl Dialler {
 impl Drop for Dialler {
     fn drop(&mut self) {
         self.dialled.values().for_each(JoinHandle::abort);
+    }
+}
+
+/// Opens the link for a lookup. The address may be outdated, so a failure is neither logged nor counted.
+async fn dial_once(context: Arc<LinkContext>, own: NodeId, address: String) {
+    if let Ok((_, _, connection)) = connect(&context, &address, 0).await {
+        run_link(&context, connection, Direction::Dialled(own)).await;
     }
 }
 

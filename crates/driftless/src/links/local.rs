@@ -53,7 +53,7 @@ pub(crate) struct Registration {
 #[derive(Clone)]
 pub(crate) struct LocalDialler {
     network: LocalNetwork,
-    node_id: NodeId,
+    pub(super) node_id: NodeId,
     inbox: Arc<dyn LinkInbox>,
 }
 

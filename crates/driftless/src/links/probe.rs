@@ -32,8 +32,11 @@ pub(super) async fn probe(
     }
 }
 
-/// Whether a frame is a lookup request, from a probe or from a member that looks up its cluster. A
+/// Whether a frame is a lookup or its reply, for a probe or for a member that looks up its cluster. A
 /// link that begins with one ends after the reply.
 pub(super) fn is_lookup(frame: &Bytes) -> bool {
-    matches!(PeerFrame::decode(frame), Ok((_, PeerFrame::Lookup { .. })))
+    matches!(
+        PeerFrame::decode(frame),
+        Ok((_, PeerFrame::Lookup { .. } | PeerFrame::LookupReply { .. }))
+    )
 }

@@ -15,10 +15,14 @@ use std::fmt::Write as _;
 use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 /// Exists until the member is a voter. Each line has the ID and the address of a member.
 const JOINING: &str = "joining";
+/// A join that has not ended logs its reason at this interval.
+const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Why a new member cannot join. Neither the cluster nor the directory was changed.
 #[derive(Debug, thiserror::Error)]
@@ -98,9 +102,13 @@ pub(crate) async fn complete(
     let is_voter = |members: &Members| {
         members.members.get(&node_id).is_some_and(|member| member.kind == MemberKind::Voter)
     };
-    if members.wait_for(is_voter).await.is_err() {
+    while timeout(WARNING_INTERVAL, members.wait_for(is_voter)).await.is_err() {
+        warn_of_delay(node_id, &members.borrow());
+    }
+    if !is_voter(&members.borrow()) {
         return;
     }
+
     let remove = move || {
         let removed = record(&directory, &BTreeMap::new());
         if let Err(error) = removed.and_then(|()| Directory::open(&directory)?.sync()) {
@@ -108,4 +116,19 @@ pub(crate) async fn complete(
         }
     };
     let _ = tokio::task::spawn_blocking(remove).await;
+}
+
+fn warn_of_delay(node_id: NodeId, members: &Members) {
+    if members.members.contains_key(&node_id) {
+        log::warn!(
+            "member {node_id} is still a learner: the leader promotes it once it is close behind, \
+             and runs the cluster's version; `driftless app status` at the leader shows its lag; \
+             check its disk and its network, or reduce the load"
+        );
+    } else {
+        log::warn!(
+            "member {node_id} has not applied its own addition yet: check that the cluster has a \
+             leader, and that the other members can reach this one"
+        );
+    }
 }

@@ -373,6 +373,27 @@ async fn a_moved_member_finds_a_voter_that_was_added_while_it_was_down() {
     group.stop_all().await;
 }
 
+/// The options of the member name only the initial members, and the leader is none of them.
+#[tokio::test]
+async fn a_moved_member_asks_a_follower_for_the_address_of_the_leader() {
+    let mut group = Group::new(3);
+    group.write(3, "before").await;
+    group.stop(3).await;
+    group.assign_address(3);
+    let initial = group.addresses.clone();
+    group.join(4);
+    group.handle(2).add_learner(NodeId(4), &group.addresses[&4], soon()).await.unwrap();
+    group.promote(2, 4).await;
+    for id in [3, 1, 2] {
+        group.handle(4).demote(NodeId(id), soon()).await.unwrap();
+    }
+
+    group.run(3, group.builder(3, &initial));
+    group.write(3, "after").await;
+    assert_eq!(contents(&group.handle(3)).await, ["before", "after"]);
+    group.stop_all().await;
+}
+
 #[tokio::test]
 async fn one_address_is_enough_to_join() {
     let mut group = Group::new(2);

@@ -4,7 +4,7 @@
 use crate::directory::{DIRECTORY, host_of};
 use crate::random::mix;
 use crate::shared::{OWN_TOKENS, Shared};
-use driftless_node::internal::SharedNode;
+use driftless_node::internal::{SharedNode, successors};
 use driftless_node::raft::{GroupId, NodeId, Role, Term, Time};
 use driftless_node::{Answer, ClientRequest, Node, RequestToken};
 
@@ -76,7 +76,13 @@ impl Balancer {
 
     /// The node has answered the request for a transfer.
     pub(super) fn on_answer(&mut self, answer: &Answer, node: &Node, shared: &Shared) {
-        if matches!(answer, Answer::Refused(_)) && self.attempts < ATTEMPTS_MAX {
+        if matches!(answer, Answer::Refused(_)) {
+            self.plan_again(node, shared);
+        }
+    }
+
+    fn plan_again(&mut self, node: &Node, shared: &Shared) {
+        if self.attempts < ATTEMPTS_MAX {
             self.plan(node, shared);
         }
     }
@@ -116,6 +122,11 @@ impl Balancer {
             return None;
         }
         self.attempts += 1;
+        if successors(node, shared.now).next() != Some(preferred) {
+            // That voter is not fit to lead, or still catches up.
+            self.plan_again(node, shared);
+            return None;
+        }
         let deadline = shared.now.after(shared.election_timeout_us());
         Some(ClientRequest::Transfer { token: TRANSFER_TOKEN, to: preferred, deadline })
     }

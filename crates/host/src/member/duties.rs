@@ -4,7 +4,7 @@ use super::next_duty::{Duty, LeaderView, next_duty};
 use crate::directory::Command;
 use crate::shared::{OWN_TOKENS, Operation, Requester, Shared};
 use driftless_node::internal::SharedNode;
-use driftless_node::raft::{Change, GroupId, NodeId, Role, Time};
+use driftless_node::raft::{Change, GroupId, NodeId, NodeSet, Role, Time};
 use driftless_node::{Action, Answer, ClientRequest, Node, RequestToken};
 
 /// The token of the changes of members that a move needs.
@@ -153,7 +153,8 @@ impl Duties {
     }
 }
 
-/// Whether the voters after `changes` would serve: all promoted learners, and a majority of all.
+/// Whether the voters after `changes` would serve: all promoted learners, and a majority of all. If fewer serve now,
+/// as on slow disks, that number suffices.
 fn probe_next_voters(
     now: Time,
     leader: &mut Node,
@@ -166,12 +167,18 @@ fn probe_next_voters(
         return true;
     }
 
-    // A witness applies nothing.
-    let mut behind: Vec<NodeId> = Vec::new();
-    for &id in after.voters.iter().filter(|id| !after.is_witness(**id)) {
-        if id != leader.raft().id() && !leader.probe_member(now, id, actions) {
-            behind.push(id);
+    let promoted: Vec<NodeId> = after.voters.difference(&before.voters).copied().collect();
+    let mut serving = NodeSet::default();
+    for &id in before.voters.iter().chain(&promoted) {
+        // A witness applies nothing.
+        let needs_proof = id != leader.raft().id() && !before.is_witness(id);
+        if !needs_proof || leader.probe_member(now, id, actions) {
+            serving.insert(id);
         }
     }
-    behind.iter().all(|id| before.is_voter(*id)) && 2 * behind.len() < after.voters.len()
+
+    let majority = after.voters.len() / 2 + 1;
+    let needed = majority.min(before.voters.intersection(&serving).count());
+    promoted.iter().all(|id| serving.contains(id))
+        && after.voters.intersection(&serving).count() >= needed
 }

@@ -29,6 +29,7 @@ impl Member {
             self.node.host_was_paused();
         }
         self.known_pauses = shared.pauses;
+        self.node.set_waiting_handshake_of_host(shared.has_waiting_handshake);
         if self.has_stopped() {
             return;
         }
@@ -72,6 +73,9 @@ impl Member {
             // The next entries may never come. After a restart, the member must not need a leader to apply its last ones.
             self.node.write_commit_index(shared.moment(), &mut self.actions);
             self.advance(shared);
+        }
+        if self.is_directory() {
+            shared.has_waiting_handshake = self.node.has_waiting_handshake();
         }
         self.advance_exports(shared);
         self.swap_buffers(shared);

@@ -7,6 +7,8 @@
 //! the leader then replies that the change is already in effect, this member waits until it has
 //! applied the change itself.
 //!
+//! A change with addresses begins with a read barrier, because this member compares them with those that it has applied.
+//!
 //! A cluster accepts one membership change at a time. Pending changes are therefore requested one
 //! after the other, in the order in which they arrived.
 
@@ -16,7 +18,7 @@ use crate::port::{Answer, MemberChange, RequestError, RequestToken};
 use crate::retry::{HOUSEKEEPING_US, RETRY_AFTER_US};
 use bytes::Bytes;
 use driftless_codec::ADDRESS_BYTES_MAX;
-use driftless_raft::{Change, ChangeRefusal, Index, NodeId, Term, Time};
+use driftless_raft::{Change, ChangeRefusal, Index, NodeId, ReadId, Term, Time};
 use std::collections::BTreeMap;
 
 /// The last request to the leader.
@@ -30,6 +32,17 @@ struct SentRequest {
     answered: bool,
 }
 
+/// The read barrier before a change.
+#[derive(Clone, Copy, Debug)]
+enum Barrier {
+    Requested {
+        id: ReadId,
+        repeat_at: Time,
+    },
+    /// The change waits until this entry is applied.
+    Confirmed(Index),
+}
+
 /// A change that a client waits for.
 #[derive(Debug)]
 pub(crate) struct ChangeRequest {
@@ -37,6 +50,7 @@ pub(crate) struct ChangeRequest {
     pub(crate) token: Option<RequestToken>,
     change: MemberChange,
     deadline: Time,
+    barrier: Barrier,
     sent: Option<SentRequest>,
     /// The earliest time of the next request to the leader ...
     retry_at: Time,
@@ -57,6 +71,8 @@ pub(crate) struct ChangeRequest {
 pub(crate) enum ChangeStep {
     /// Answer the client.
     End(Answer),
+    /// Request a read index under this ID.
+    Read { id: ReadId, deadline: Time },
     /// Propose these entries with addresses.
     ProposeAddresses(Vec<Bytes>),
     /// Request the change from the leader, under the number `request`.
@@ -84,6 +100,7 @@ impl ChangeRequest {
             token,
             change,
             deadline,
+            barrier: Barrier::Confirmed(Index(0)),
             sent: None,
             retry_at: Time(0),
             retry_after: None,
@@ -92,6 +109,22 @@ impl ChangeRequest {
             asked_at: None,
             accepted_at: None,
         })
+    }
+
+    /// Lets the change begin with a read barrier, if it has addresses.
+    pub(super) fn require_barrier(&mut self, id: ReadId) {
+        if !self.change.contacts.is_empty() {
+            self.barrier = Barrier::Requested { id, repeat_at: Time(0) };
+        }
+    }
+
+    /// The algorithm has confirmed a read. Returns whether that is the barrier of this change.
+    pub(super) fn confirm_barrier(&mut self, read: ReadId, index: Index) -> bool {
+        let is_own = matches!(self.barrier, Barrier::Requested { id, .. } if id == read);
+        if is_own {
+            self.barrier = Barrier::Confirmed(index);
+        }
+        is_own
     }
 
     /// Whether this request has the same changes of members.
@@ -134,6 +167,16 @@ impl ChangeRequest {
             } else {
                 RequestError::TimedOut
             });
+        }
+        match &mut self.barrier {
+            Barrier::Requested { id, repeat_at }
+                if *repeat_at <= now && raft.leader().is_some() =>
+            {
+                *repeat_at = now.after(RETRY_AFTER_US);
+                return Some(ChangeStep::Read { id: *id, deadline: self.deadline });
+            }
+            Barrier::Confirmed(index) if *index <= applier.applied().index => {}
+            Barrier::Requested { .. } | Barrier::Confirmed(_) => return None,
         }
         let added_ids: Vec<NodeId> = self.change.changes.iter().filter_map(added).collect();
         let mut named = added_ids.iter().chain(self.change.contacts.keys());

@@ -16,7 +16,7 @@ use crate::membership::leadership_transfers::LeadershipTransfers;
 use crate::membership::versions::VersionAgreement;
 use crate::peers::Peers;
 use crate::port::{Action, MemberChange, RequestError, RequestToken};
-use driftless_raft::{ChangeRefusal, Index, NodeId, Raft, Time};
+use driftless_raft::{ChangeRefusal, Index, NodeId, Raft, ReadId, Time};
 use probation::Probation;
 
 /// The maximum number of membership changes that are pending at one member.
@@ -66,19 +66,37 @@ impl Changes {
         self.requests.is_empty() && self.transfers.is_empty()
     }
 
+    /// `uses_addresses` is false in a hosted group, whose members use the connections of their hosts.
     pub(crate) fn submit(
         &mut self,
         token: RequestToken,
         change: MemberChange,
         deadline: Time,
+        uses_addresses: bool,
     ) -> Result<(), RequestError> {
-        self.add(Some(token), change, deadline)
+        self.add(Some(token), change, deadline)?;
+        if uses_addresses {
+            self.begin_newest_with_barrier();
+        }
+        Ok(())
+    }
+
+    fn begin_newest_with_barrier(&mut self) {
+        // The reads of clients count from the same random number, rotated. That number may be 0.
+        let id = ReadId(self.next_request() ^ 1 << 63);
+        self.requests.last_mut().expect("a change was just added").require_barrier(id);
+    }
+
+    /// The algorithm has confirmed a read, which may be the barrier of a change.
+    pub(crate) fn read_confirmed(&mut self, id: ReadId, index: Index) {
+        self.due |= self.requests.iter_mut().any(|pending| pending.confirm_barrier(id, index));
     }
 
     /// Adds a change that a peer requests, unless it is pending. If it fails, the peer asks again.
     pub(crate) fn submit_for_peer(&mut self, change: MemberChange, deadline: Time) {
-        if !self.requests.iter().any(|pending| pending.is_for(&change)) {
-            let _ = self.add(None, change, deadline);
+        let is_pending = self.requests.iter().any(|pending| pending.is_for(&change));
+        if !is_pending && self.add(None, change, deadline).is_ok() {
+            self.begin_newest_with_barrier();
         }
     }
 

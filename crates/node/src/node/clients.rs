@@ -51,7 +51,9 @@ impl Node {
                 }
             }
             ClientRequest::Change { token, change, deadline } => {
-                if let Err(error) = self.changes.submit(token, change, deadline) {
+                if let Err(error) =
+                    self.changes.submit(token, change, deadline, self.sharing.is_alone())
+                {
                     refuse(token, error, actions);
                 }
             }

@@ -122,7 +122,10 @@ impl Node {
                     self.advance_state_machine(actions);
                 }
             }
-            Effect::ReadReady { id, index } => self.requests.reads.confirmed(id, index),
+            Effect::ReadReady { id, index } => {
+                self.requests.reads.confirmed(id, index);
+                self.changes.read_confirmed(id, index);
+            }
             Effect::ReadRefused { id, reason } => self.read_refused(moment.now, id, reason),
             Effect::RoleChanged { leader, .. } => {
                 if leader.is_some() {

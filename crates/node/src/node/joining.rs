@@ -78,9 +78,7 @@ impl Node {
 
     /// `peer`, which is not a member, asks to be added as a learner.
     pub(super) fn on_join_request(&mut self, now: Time, peer: NodeId) {
-        // A member that lags could overwrite the address of a member that it does not know yet.
-        let is_current = self.raft.leader().is_some() && self.raft.last().term == self.raft.term();
-        if is_current && let Some(address) = self.peers.reported_address(peer) {
+        if let Some(address) = self.peers.reported_address(peer) {
             let contacts = BTreeMap::from([(peer, address.to_owned())]);
             let change = MemberChange { contacts, ..Change::AddLearner(peer).into() };
             self.changes.submit_for_peer(change, now.after(ADDITION_TIMEOUT_US));

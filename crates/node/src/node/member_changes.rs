@@ -41,8 +41,9 @@ impl Node {
     pub(super) fn advance_changes(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let Some(requests) = self.changes.take_due() else { return };
         let mut is_blocked = false;
+        let mut reads = Vec::new();
         for mut pending in requests {
-            match self.advance_change(moment, &mut pending, is_blocked, actions) {
+            match self.advance_change(moment, &mut pending, is_blocked, &mut reads, actions) {
                 None => {
                     is_blocked |= pending.blocks_others();
                     self.changes.put_back(pending);
@@ -54,6 +55,14 @@ impl Node {
         }
         self.settle_transfers(moment, actions);
         self.readmit_lost_disks(moment, actions);
+
+        // An only voter confirms a read in the same step, so the changes must be back in their list.
+        if !reads.is_empty() {
+            for read in reads {
+                self.step(moment, read, actions);
+            }
+            self.advance_changes(moment, actions);
+        }
     }
 
     /// Takes the next step of a change. Returns the answer to its client, if the change has ended.
@@ -62,6 +71,7 @@ impl Node {
         moment: Moment,
         pending: &mut ChangeRequest,
         is_blocked: bool,
+        reads: &mut Vec<Input>,
         actions: &mut Vec<Action>,
     ) -> Option<Answer> {
         let now = moment.now;
@@ -69,6 +79,7 @@ impl Node {
             ChangeContext { now, raft: &self.raft, applier: &self.applier, peers: &self.peers };
         match self.changes.next_step(pending, context, is_blocked)? {
             ChangeStep::End(answer) => return Some(answer),
+            ChangeStep::Read { id, deadline } => reads.push(Input::Read { id, deadline }),
             ChangeStep::ProposeAddresses(entries) => {
                 self.propose_own(moment, EntryKind::PeerAddress, &entries, actions);
             }

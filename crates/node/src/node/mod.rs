@@ -273,6 +273,7 @@ impl Node {
         }
         self.request_repair(moment.now, actions);
         self.advance_changes(moment, actions);
+        self.look_for_members(moment.now, actions);
         self.update_links(moment, actions);
         self.advance_joining(moment, actions);
         self.agree_on_versions(moment, actions);
@@ -351,6 +352,7 @@ impl Node {
             .into_iter()
             .chain(own)
             .chain(self.tick_deadline())
+            .chain(self.peers.search_deadline())
             .chain(self.leadership_deadline())
             .min()
     }
@@ -466,6 +468,7 @@ impl Node {
         self.send_due_notices(moment.now, actions);
         self.check_disk_stall(moment, actions);
         self.review_leadership(moment, actions);
+        self.look_for_members(moment.now, actions);
         self.advance_comparison(moment, actions);
         if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
             self.lifecycle.housekeeping_at = None;
@@ -503,6 +506,16 @@ impl Node {
         if self.lifecycle.stops_at.is_some_and(|at| at <= now) {
             actions.push(Action::Stop(StopReason::Removed));
             self.stop(actions);
+        }
+    }
+
+    /// Asks for the current addresses while there is no leader. A hosted group uses the connections of its hosts.
+    fn look_for_members(&mut self, now: Time, actions: &mut Vec<Action>) {
+        if self.raft.leader().is_none() && self.sharing.is_alone() {
+            let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
+            self.peers.search(now, self.options.raft.election_timeout_us, view, actions);
+        } else {
+            self.peers.end_search(actions);
         }
     }
 

@@ -22,6 +22,12 @@ pub trait SharedNode {
     /// How much the voter `id` is wanted as the leader, if it is fit.
     fn priority_of(&self, id: NodeId) -> Priority;
 
+    /// Whether a handshake of this node waits for the disk.
+    fn has_waiting_handshake(&self) -> bool;
+
+    /// Sets whether the connection to another host waits for the disk.
+    fn set_waiting_handshake_of_host(&mut self, is_waiting: bool);
+
     /// The process was paused since the last event of this node.
     fn host_was_paused(&mut self);
     /// Exchanges the memory for the steps of the algorithm.
@@ -133,6 +139,7 @@ impl SharedNode for Node {
         self.sharing = Sharing::OnHost {
             pending_bytes_max: self.options.pending_bytes_max,
             was_paused: false,
+            has_waiting_handshake: false,
         };
         self.comparer.follow_commands();
         driftless_raft::internal::set_connected(&mut self.raft, std::iter::empty());
@@ -185,6 +192,14 @@ impl SharedNode for Node {
             let stored = self.raft.followers().map(|(_, progress)| progress.match_index());
             cache.evict_down_to(0, stored.fold(own, Index::min));
         }
+    }
+
+    fn has_waiting_handshake(&self) -> bool {
+        self.peers.identities.has_unpersisted()
+    }
+
+    fn set_waiting_handshake_of_host(&mut self, is_waiting: bool) {
+        self.sharing.set_waiting_handshake(is_waiting);
     }
 
     fn host_was_paused(&mut self) {
@@ -263,7 +278,9 @@ impl SharedNode for Node {
     fn probe_member(&mut self, now: Time, member: NodeId, actions: &mut Vec<Action>) -> bool {
         let Some(&connected_at) = self.peers.reached().get(&member) else { return false };
         let trial = self.changes.probation.trial(now, &self.raft, member, connected_at);
-        let question = ApplyProbe::Question(trial.rounds.target(self.applier.applied().index));
+        // The batch that has added the member may still be running.
+        let newest = self.applier.applied().index.max(self.raft.log_terms().membership_index());
+        let question = ApplyProbe::Question(trial.rounds.target(newest));
         self.peers.send_message(member, &PeerMessage::ApplyProbe(question), actions);
         trial.rounds.is_close_behind()
     }

@@ -11,6 +11,8 @@ pub(super) enum Sharing {
         /// Whether the host was paused since the node's last event. A host skips the deadlines of a
         /// node that waits for a quorum, so a missed deadline proves no pause.
         was_paused: bool,
+        /// Whether the connection to another host waits for the disk.
+        has_waiting_handshake: bool,
     },
 }
 
@@ -30,6 +32,16 @@ impl Sharing {
     pub(super) fn limit_pending(&mut self, bytes_max: usize) {
         if let Self::OnHost { pending_bytes_max, .. } = self {
             *pending_bytes_max = bytes_max;
+        }
+    }
+
+    pub(super) fn has_waiting_handshake(self) -> bool {
+        matches!(self, Self::OnHost { has_waiting_handshake: true, .. })
+    }
+
+    pub(super) fn set_waiting_handshake(&mut self, is_waiting: bool) {
+        if let Self::OnHost { has_waiting_handshake, .. } = self {
+            *has_waiting_handshake = is_waiting;
         }
     }
 

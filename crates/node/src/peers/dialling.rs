@@ -5,8 +5,11 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::port::{Action, MemberOptions};
 use driftless_codec::ADDRESS_BYTES_MAX;
 use driftless_log::KnownCluster;
-use driftless_raft::{Index, Membership, NodeId, Position, Raft, Role, Term, Time};
+use driftless_raft::{Index, Membership, NodeId, Position, Raft, Term, Time};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// Of the addresses that lookups have found for one peer, a member keeps this many.
+const FOUND_MAX: usize = 8;
 
 /// The members, as far as links need to know them.
 #[derive(Clone, Copy)]
@@ -23,7 +26,7 @@ pub(crate) struct MembershipView<'a> {
     pub(crate) applied_members: &'a AppliedMembers,
     /// The addresses from the options.
     pub(crate) named: &'a BTreeMap<NodeId, String>,
-    pub(crate) leads: bool,
+    pub(crate) leader: Option<NodeId>,
 }
 
 impl<'a> MembershipView<'a> {
@@ -44,7 +47,7 @@ impl<'a> MembershipView<'a> {
             committed: (log_terms.membership_at(commit_index), at(commit_index)),
             applied_members,
             named: &options.addresses,
-            leads: raft.role() == Role::Leader,
+            leader: raft.leader(),
         }
     }
 
@@ -84,21 +87,29 @@ impl<'a> MembershipView<'a> {
     }
 }
 
-/// Joins lists of addresses, which are separated by commas, into one list without duplicates.
-fn joined<const COUNT: usize>(addresses: [Option<&str>; COUNT]) -> String {
-    let parts = addresses.into_iter().flatten().flat_map(|address| address.split(','));
-    let mut all: Vec<&str> = Vec::new();
-    for part in parts.map(str::trim).filter(|part| !part.is_empty()) {
-        if !all.contains(&part) {
-            all.push(part);
+/// The addresses in a list, in which commas separate them.
+pub(super) fn split(list: &str) -> impl Iterator<Item = &str> {
+    list.split(',').map(str::trim).filter(|address| !address.is_empty())
+}
+
+/// The addresses in several lists, without duplicates.
+fn distinct<'a>(lists: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut all = Vec::new();
+    for address in lists.into_iter().flat_map(split) {
+        if !all.contains(&address) {
+            all.push(address);
         }
     }
-    all.join(",")
+    all
+}
+
+/// Joins lists of addresses into one list without duplicates.
+fn joined<const COUNT: usize>(lists: [Option<&str>; COUNT]) -> String {
+    distinct(lists.into_iter().flatten()).join(",")
 }
 
 /// The peers that this member connects to. It tries all known addresses of a peer: from the applied
-/// entries, the data directory and the options, and the one that the peer itself has reported. If
-/// several members have moved at once, only the last two sources can help.
+/// entries, the data directory and the options, the one that the peer itself has reported, and those from lookups.
 #[derive(Debug, Default)]
 pub(crate) struct Dialling {
     dialled: BTreeMap<NodeId, String>,
@@ -106,6 +117,8 @@ pub(crate) struct Dialling {
     /// a caller that has moved or is unknown, before the log contains its address. A member that
     /// lags behind could not catch up otherwise.
     reported: BTreeMap<NodeId, String>,
+    /// The addresses that lookups have found, the newest first.
+    found: BTreeMap<NodeId, String>,
     /// Removed members that are still connected, so that they learn of their removal, and the time
     /// at which their links are closed.
     leaving: BTreeMap<NodeId, Time>,
@@ -126,6 +139,41 @@ impl Dialling {
         self.reported.get(&caller).map(String::as_str)
     }
 
+    /// Adds the addresses that a lookup has returned for `peer`, unless they are all tried already.
+    pub(super) fn add_found(&mut self, peer: NodeId, addresses: &str) {
+        let tried = distinct(self.dialled.get(&peer).map(String::as_str));
+        if split(addresses).any(|address| !tried.contains(&address)) {
+            let earlier = self.found.remove(&peer).unwrap_or_default();
+            let mut all = distinct([addresses, &earlier]);
+            all.truncate(FOUND_MAX);
+            self.found.insert(peer, all.join(","));
+        }
+    }
+
+    /// All addresses at which another member may answer. Those of the options come first, because they are often newer.
+    pub(super) fn all_addresses(&self, view: MembershipView<'_>) -> Vec<String> {
+        let named = view.named.iter().filter(|(id, _)| **id != view.me).map(|(_, list)| list);
+        let lists = named.chain([&self.unassigned]).chain(self.dialled.values());
+        distinct(lists.map(String::as_str)).into_iter().map(str::to_owned).collect()
+    }
+
+    /// The addresses of this member and its peers, as far as possible in their own words.
+    pub(super) fn current_addresses(
+        &self,
+        view: MembershipView<'_>,
+        known: &KnownCluster,
+    ) -> BTreeMap<NodeId, String> {
+        let mut addresses = BTreeMap::from([(view.me, view.own_address(known))]);
+        for &peer in self.dialled.keys() {
+            let logged = known.addresses.get(&peer).map(String::as_str).or(view.address(peer));
+            let all = joined([self.reported_address(peer), logged]);
+            if all.len() <= ADDRESS_BYTES_MAX {
+                addresses.insert(peer, all);
+            }
+        }
+        addresses
+    }
+
     /// Whether there are no links to close later.
     pub(crate) fn is_idle(&self) -> bool {
         self.leaving.is_empty()
@@ -142,7 +190,6 @@ impl Dialling {
         callers: &BTreeSet<NodeId>,
         actions: &mut Vec<Action>,
     ) -> Vec<NodeId> {
-        let has_moved = view.has_moved(known);
         let mut wanted: BTreeSet<NodeId> = view.in_force.iter().collect();
         wanted.extend(view.applied_members.membership().iter());
         if wanted.is_empty() {
@@ -150,27 +197,29 @@ impl Dialling {
             // options or the data directory name.
             wanted.extend(view.named.keys().chain(known.addresses.keys()));
         }
-        if !view.leads {
+        if view.leader != Some(view.me) {
             // A caller may lead a membership that this member does not know yet, and must receive
             // replies. A leader knows the members better than its callers.
             wanted.extend(callers);
-            if has_moved == Some(true) {
-                // Members of such a membership cannot call, because they have the old address.
-                wanted.extend(view.named.keys());
-            }
+        }
+        if view.leader.is_none() {
+            // The members of such a membership cannot call if this member has moved.
+            wanted.extend(self.found.keys());
         }
         wanted.retain(|id| *id != view.me && !view.is_removed(*id));
         // Keep the addresses of callers that a leader does not connect to. This member may need
         // them when it no longer leads, and a caller reports its address only in its hello.
         self.reported.retain(|id, _| wanted.contains(id) || callers.contains(id));
-        // A member that has kept its address is found by the peers that have moved.
-        let unassigned = (has_moved != Some(false)).then_some(self.unassigned.as_str());
+        self.found.retain(|id, _| wanted.contains(id));
+        // Moved peers before 0.1.7 do not name their new addresses in a lookup. They find a member that has not moved.
+        let unassigned = (view.has_moved(known) != Some(false)).then_some(self.unassigned.as_str());
         for &peer in &wanted {
             let reported = self.reported.get(&peer).map(String::as_str);
             let named = view.named.get(&peer).map(String::as_str);
             let known = known.addresses.get(&peer).map(String::as_str);
             let applied = view.applied_members.address(peer);
-            let address = joined([applied, known, named, reported, unassigned]);
+            let found = self.found.get(&peer).map(String::as_str);
+            let address = joined([applied, known, named, reported, found, unassigned]);
             if !address.is_empty() && self.dialled.get(&peer) != Some(&address) {
                 self.dialled.insert(peer, address.clone());
                 actions.push(Action::Dial { peer, address });

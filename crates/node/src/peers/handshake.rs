@@ -11,7 +11,6 @@ use driftless_codec::frame::{DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply
 use driftless_codec::{PeerFrame, Version, Versions};
 use driftless_log::{Identity, KnownPeer};
 use driftless_raft::NodeId;
-use std::collections::{BTreeMap, BTreeSet};
 
 impl Peers {
     pub(crate) fn connected(
@@ -21,6 +20,9 @@ impl Peers {
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) {
+        if peer == view.me {
+            return self.send_lookup(link, actions);
+        }
         self.stages.insert(link, LinkStage::ReplyDue { peer });
         self.record_origin(link, view);
         let hello = PeerFrame::Hello(Hello {
@@ -71,6 +73,10 @@ impl Peers {
             }
             (Some(LinkStage::HelloDue), PeerFrame::Lookup { address }) => {
                 self.on_lookup(link, address, view, actions);
+                LinkChange::None
+            }
+            (Some(LinkStage::LookupSent), PeerFrame::LookupReply { cluster_id, addresses, .. }) => {
+                self.on_lookup_reply(link, *cluster_id, addresses, actions);
                 LinkChange::None
             }
             (Some(LinkStage::ReplyDue { peer }), PeerFrame::HelloReply(reply)) => {
@@ -284,37 +290,6 @@ impl Peers {
             }
             _ => self.close(link, FrameFault::OutOfTurn, actions),
         }
-    }
-
-    /// Replies to a caller that knows only an address and requests the members of the cluster.
-    fn on_lookup(
-        &mut self,
-        link: LinkId,
-        own: &str,
-        view: MembershipView<'_>,
-        actions: &mut Vec<Action>,
-    ) {
-        let membership = view.applied_members.membership().clone();
-        let known = |id| self.cluster.known.addresses.get(&id).map(String::as_str);
-        let address =
-            |id| Some((id, view.applied_members.address(id).or(known(id)).or(view.address(id))?));
-        let addresses: BTreeMap<NodeId, String> = membership
-            .iter()
-            .filter_map(address)
-            .map(|(id, address)| (id, address.to_owned()))
-            .collect();
-        let parts = |addresses: &str| {
-            let parts = addresses.split(',').map(|part| part.trim().trim_end_matches('/'));
-            parts.filter(|part| !part.is_empty()).map(str::to_owned).collect::<BTreeSet<_>>()
-        };
-        let own = parts(own);
-        let has_address = |(_, address): &(&NodeId, &String)| !own.is_disjoint(&parts(address));
-        let member = addresses.iter().find(has_address).map(|(id, _)| *id);
-        let cluster_id = self.identity.cluster_id;
-        let reply = PeerFrame::LookupReply { cluster_id, member, membership, addresses };
-        self.write(link, &reply, actions);
-        actions.push(Action::Close { link });
-        self.stages.remove(&link);
     }
 
     /// Completes the handshake if the peer's identity is unchanged. Otherwise, the new identity is

@@ -7,10 +7,12 @@ mod cluster;
 pub(crate) mod dialling;
 mod handshake;
 mod identities;
+mod lookups;
 
 use crate::peers::cluster::ClusterView;
 use crate::peers::dialling::{Dialling, MembershipView};
 use crate::peers::identities::PeerIdentities;
+use crate::peers::lookups::Search;
 use crate::port::{Action, Frame, FrameFault, LinkId, LogJob, Report};
 use driftless_codec::frame::Setup;
 use driftless_codec::internal::PeerMessage;
@@ -32,6 +34,8 @@ enum LinkStage {
     Inbound { peer: NodeId },
     /// This member writes to the link.
     Outbound { peer: NodeId },
+    /// This member has opened the link, and waits for the reply to its lookup.
+    LookupSent,
 }
 
 #[derive(Debug)]
@@ -57,6 +61,7 @@ pub(crate) struct Peers {
     cluster: ClusterView,
     pub(crate) identities: PeerIdentities,
     dialling: Dialling,
+    search: Option<Search>,
     /// The address of this member that its hellos contain.
     own_address: String,
     /// Links on which an earlier address was sent.
@@ -110,6 +115,7 @@ impl Peers {
             due: true,
             identities: PeerIdentities::new(known),
             dialling: Dialling::default(),
+            search: None,
             own_address: String::new(),
             outdated: BTreeSet::new(),
             stages: BTreeMap::new(),
@@ -213,7 +219,7 @@ impl Peers {
             let dialled = |stage: &LinkStage| match stage {
                 LinkStage::ReplyDue { .. } | LinkStage::Outbound { .. } => true,
                 LinkStage::Persisting { inbound, .. } => !inbound,
-                LinkStage::HelloDue | LinkStage::Inbound { .. } => false,
+                LinkStage::HelloDue | LinkStage::LookupSent | LinkStage::Inbound { .. } => false,
             };
             let links = self.stages.iter().filter(|(_, stage)| dialled(stage));
             self.outdated.extend(links.map(|(link, _)| *link));
@@ -333,7 +339,7 @@ impl Peers {
 
     fn peer(&self, link: LinkId) -> Option<NodeId> {
         match self.stages.get(&link)? {
-            LinkStage::HelloDue => None,
+            LinkStage::HelloDue | LinkStage::LookupSent => None,
             LinkStage::ReplyDue { peer }
             | LinkStage::Persisting { peer, .. }
             | LinkStage::Inbound { peer }

@@ -53,7 +53,7 @@ impl Group {
             committed,
             applied_members,
             named,
-            leads: false,
+            leader: None,
         }
     }
 }
@@ -256,30 +256,63 @@ fn a_former_leader_connects_to_its_callers() {
         b.peer_persisted(peer, known, group.view(B), &mut actions);
     }
     assert_eq!(b.sender(LinkId(5)), Some(A));
-    let dials = |b: &mut Peers, leads| {
+    let dials = |b: &mut Peers, leader| {
         let mut actions = Vec::new();
-        b.update(Time(0), 0, MembershipView { leads, ..group.view(B) }, &mut actions);
+        b.update(Time(0), 0, MembershipView { leader, ..group.view(B) }, &mut actions);
         actions.iter().any(|it| matches!(it, Action::Dial { peer: A, address } if address == "a:1"))
     };
-    assert!(!dials(&mut b, true));
-    assert!(dials(&mut b, false));
+    assert!(!dials(&mut b, Some(B)));
+    assert!(dials(&mut b, None));
 }
 
-/// Options may be outdated, so a member that has kept its address waits for such a peer to call.
+/// The peers and the addresses that these actions dial.
+fn dials_in(actions: &[Action]) -> Vec<(u64, &str)> {
+    let mut dials = Vec::new();
+    for action in actions {
+        if let Action::Dial { peer, address } = action {
+            dials.push((peer.0, address.as_str()));
+        }
+    }
+    dials
+}
+
 #[test]
-fn only_a_moved_follower_connects_to_a_named_peer_outside_of_its_membership() {
-    let dials = |stored: Option<&str>, own_address: &str, leads| {
-        let (mut b, mut group) = (links(B, 22, &[]), Group::new());
-        b.cluster.known.addresses.extend(stored.map(|it| (B, it.into())));
-        group.named = BTreeMap::from([(B, own_address.into()), (NodeId(3), "c:1".into())]);
+fn a_member_without_a_leader_asks_each_address_in_turn() {
+    let mut b = links(B, 22, &[]);
+    let mut group = Group::new();
+    group.named = BTreeMap::from([(A, "a:1,a:2".into()), (B, "b:1".into())]);
+    let mut actions = Vec::new();
+    for (now, expected) in
+        [(0, None), (19, None), (20, Some("a:1")), (30, Some("a:2")), (40, None), (60, Some("a:1"))]
+    {
+        actions.clear();
+        b.search(Time(now), 10, group.view(B), &mut actions);
+        assert_eq!(dials_in(&actions).pop(), expected.map(|address| (B.0, address)), "at {now}");
+    }
+
+    b.end_search(&mut actions);
+    assert!(matches!(actions.last(), Some(Action::HangUp { peer: B })));
+    assert_eq!(b.search_deadline(), None);
+}
+
+#[test]
+fn a_lookup_adds_addresses_only_from_the_own_cluster_and_stores_none() {
+    for (cluster_id, expected) in [(9, vec![(1, "a:1,a:2"), (3, "c:1")]), (8, vec![(1, "a:1")])] {
+        let mut b = links(B, 22, &[]);
+        let mut group = Group::new();
+        group.named = BTreeMap::from([(A, "a:1".into())]);
+        let addresses =
+            BTreeMap::from([(A, "a:2".into()), (B, "b:9".into()), (NodeId(3), "c:1".into())]);
+        let membership = group.in_force.clone();
+        let reply = PeerFrame::LookupReply { cluster_id, member: None, membership, addresses };
+
         let mut actions = Vec::new();
-        b.update(Time(0), 0, MembershipView { leads, ..group.view(B) }, &mut actions);
-        actions.iter().any(|it| matches!(it, Action::Dial { peer: NodeId(3), .. }))
-    };
-    assert!(dials(Some("b:1"), "b:2", false));
-    assert!(!dials(Some("b:1"), "b:1", false));
-    assert!(!dials(None, "b:2", false));
-    assert!(!dials(Some("b:1"), "b:2", true));
+        b.connected(LinkId(1), B, group.view(B), &mut actions);
+        b.on_handshake(LinkId(1), &reply, group.view(B), &mut actions);
+        b.update(Time(0), 0, group.view(B), &mut actions);
+        assert_eq!(dials_in(&actions), expected);
+        assert!(!actions.iter().any(|action| matches!(action, Action::Log(_))));
+    }
 }
 
 #[test]

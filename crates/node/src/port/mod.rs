@@ -148,6 +148,8 @@ pub enum Action {
     },
     /// Keep a link to `peer` open at this address, which replaces the previous address. It may
     /// consist of several addresses, separated by commas: use one that answers.
+    ///
+    /// A member without a leader also dials its own ID, to ask the member at that address for the other members.
     Dial {
         /// The peer.
         peer: NodeId,

@@ -177,9 +177,9 @@ impl LogSpace {
         Some(LogJob::Claim { bytes: bytes + RECORD_BYTES })
     }
 
-    /// Whether the log has not answered a request for more space.
-    pub(crate) fn is_claim_pending(&self) -> bool {
-        self.is_claim_pending
+    /// Whether the log has not finished a record or a request for more space.
+    pub(crate) fn is_waiting_for_log(&self) -> bool {
+        self.is_claim_pending || !self.in_flight.is_empty()
     }
 
     /// Whether a report of a full disk is due. If so, it counts as sent now.

@@ -20,12 +20,15 @@ pub(super) struct Backstop(Option<Standstill>);
 struct Standstill {
     term: Term,
     commit_index: Index,
-    /// The end of the log when the leader began to wait at this commit index.
+    /// The end of the log when the leader began to wait for entries at this commit index.
     awaited: Index,
     /// See [`Node::progress_towards`].
     progress: u64,
     /// Counts the checks instead of the time, because the process may be paused.
     timeouts: u64,
+    durable_index: Index,
+    /// The checks since the leader's own disk has finished anything. It may hang after it has stored `awaited`.
+    disk_timeouts: u64,
     check_at: Time,
 }
 
@@ -60,11 +63,8 @@ impl Node {
 
         let standstill = self.next_standstill(now);
         self.leadership.backstop.0 = Some(standstill);
-        // A slow disk is not a hung disk.
-        let slow_timeouts =
-            2 * self.storage.stalls.last_took_us() / self.options.raft.election_timeout_us;
-        if standstill.timeouts >= STANDSTILL_TIMEOUTS.max(slow_timeouts)
-            && self.could_others_commit(now, standstill.awaited)
+        if standstill.timeouts >= self.standstill_timeouts_max()
+            && self.could_others_commit(now, &standstill)
         {
             self.name_successors(now);
             resign(&mut self.raft);
@@ -72,11 +72,28 @@ impl Node {
         }
     }
 
-    /// Whether entries wait for their commit, or commands and handshakes for the disk.
+    /// A slow disk is not a hung disk, so the limit grows with the duration of the last sync.
+    fn standstill_timeouts_max(&self) -> u64 {
+        let last_took_us = self.storage.stalls.last_took_us();
+        STANDSTILL_TIMEOUTS.max(2 * last_took_us / self.options.raft.election_timeout_us)
+    }
+
     fn is_waiting_as_leader(&self) -> bool {
-        self.raft.last_applied() < self.raft.last().index
-            || self.storage.space.is_claim_pending()
-            || self.peers.identities.has_unpersisted()
+        self.raft.last_applied() < self.raft.last().index || self.is_waiting_for_disk()
+    }
+
+    fn is_waiting_for_disk(&self) -> bool {
+        self.raft.durable_index() < self.raft.last().index
+            || self.storage.space.is_waiting_for_log()
+            || self.may_voter_wait_for_handshake()
+    }
+
+    /// The commands of such a voter cannot reach this leader, so no entry may show that its disk hangs.
+    fn may_voter_wait_for_handshake(&self) -> bool {
+        let is_any_waiting =
+            self.peers.identities.has_unpersisted() || self.sharing.has_waiting_handshake();
+        let mut voters = self.raft.membership().every_voter();
+        is_any_waiting && voters.any(|id| id != self.raft.id() && !self.peers.reaches(id))
     }
 
     fn next_standstill(&self, now: Time) -> Standstill {
@@ -85,12 +102,32 @@ impl Node {
         let previous = self.leadership.backstop.0;
         let previous = previous.filter(|old| old.term == term && old.commit_index == commit_index);
 
-        let awaited = previous.map_or(self.raft.last().index, |old| old.awaited);
+        // Without a waiting entry, this leader learns nothing about the disks of the voters.
+        let awaited = previous.map(|old| old.awaited).filter(|awaited| *awaited > commit_index);
+        let awaited = awaited.unwrap_or(self.raft.last().index);
         let progress = self.progress_towards(awaited);
         let timeouts =
             previous.filter(|old| old.progress == progress).map_or(0, |old| old.timeouts + 1);
-        let check_at = now.after(self.options.raft.election_timeout_us);
-        Standstill { term, commit_index, awaited, progress, timeouts, check_at }
+
+        let durable_index = self.raft.durable_index();
+        let disk_timeouts = previous
+            .filter(|old| old.durable_index == durable_index && self.is_waiting_for_disk())
+            .map_or(0, |old| old.disk_timeouts + 1);
+
+        Standstill {
+            term,
+            commit_index,
+            awaited,
+            progress,
+            timeouts,
+            durable_index,
+            disk_timeouts,
+            check_at: now.after(self.options.raft.election_timeout_us),
+        }
+    }
+
+    fn has_hung_disk(&self, standstill: &Standstill) -> bool {
+        standstill.disk_timeouts >= self.standstill_timeouts_max()
     }
 
     /// A number that changes while a voter comes closer to `awaited`. An election would only interrupt that voter.
@@ -106,15 +143,15 @@ impl Node {
         sum
     }
 
-    fn could_others_commit(&self, now: Time, awaited: Index) -> bool {
+    fn could_others_commit(&self, now: Time, standstill: &Standstill) -> bool {
         let membership = self.raft.membership();
         let me = self.raft.id();
 
         // Only a zone is missing then. The next leader could commit nothing, and so could not remove that zone.
-        let waits_for_zone = self.raft.commit_index() < awaited
-            && self.raft.durable_index() >= awaited
+        let waits_for_zone = self.raft.commit_index() < standstill.awaited
+            && !self.has_hung_disk(standstill)
             && membership
-                .is_quorum(|id| id == me || self.judge(now, id, awaited) == Some(Voter::Works));
+                .is_quorum(|id| id == me || self.judge(now, id, standstill) == Some(Voter::Works));
         if waits_for_zone {
             return false;
         }
@@ -123,20 +160,20 @@ impl Node {
         // and would serve no reads behind the same entries.
         [Voter::Silent, Voter::Full].into_iter().any(|hoped| {
             membership.is_quorum(|id| {
-                self.judge(now, id, awaited)
+                self.judge(now, id, standstill)
                     .is_some_and(|voter| voter == Voter::Works || voter == hoped)
             })
         })
     }
 
     /// `None` for this member.
-    fn judge(&self, now: Time, id: NodeId, awaited: Index) -> Option<Voter> {
+    fn judge(&self, now: Time, id: NodeId, standstill: &Standstill) -> Option<Voter> {
         let (_, progress) = self.raft.followers().find(|(of, _)| *of == id)?;
         let first_lacking = progress.match_index().max(self.raft.commit_index()).next();
         let waits_for_leader =
-            self.raft.durable_index() < awaited && progress.next_index() <= first_lacking;
+            self.has_hung_disk(standstill) && progress.next_index() <= first_lacking;
 
-        Some(if progress.match_index() >= awaited {
+        Some(if progress.match_index() >= standstill.awaited {
             Voter::Works
         } else if answered_round(&self.raft, id, now).is_none() {
             Voter::Silent

@@ -1,8 +1,9 @@
-//! Which addresses the addition of a member overwrites.
+//! Which addresses a change overwrites, and when it is confirmed.
 
 use super::cluster::{Cluster, elected};
 use super::members::{frequent_snapshots, named};
 use crate::port::{Answer, ClientRequest, Event, MemberChange, RequestError, RequestToken};
+use driftless_codec::PeerFrame;
 use driftless_raft::{Change, ChangeRefusal, NodeId, Time};
 
 fn request(cluster: &mut Cluster, at: u64, token: u64, change: MemberChange) {
@@ -71,7 +72,13 @@ fn a_repeated_addition_that_succeeds_has_set_its_address() {
     request(&mut cluster, leader, 1, with_address(&addition, 4, "old"));
     cluster.assert_changed(leader, 1);
     request(&mut cluster, follower, 2, with_address(&addition, 4, "new"));
-    cluster.deliver_one();
+    // The read barrier ends, and the request for the addition is on its way.
+    cluster.run_until(|cluster| {
+        cluster.queue.iter().any(|(_, event)| {
+            let Event::Frame { frame, .. } = event else { return false };
+            matches!(PeerFrame::decode(frame), Ok((_, PeerFrame::AskChange { .. })))
+        })
+    });
     cluster.crash(leader);
     cluster.assert_changed(follower, 2);
     assert_eq!(address(&cluster, 4), Some("4/new"));
@@ -92,4 +99,37 @@ fn an_addition_replaces_the_addresses_of_refused_attempts() {
     for id in ids {
         assert_eq!(address(&cluster, id), Some(id.to_string().as_str()));
     }
+}
+
+#[test]
+fn a_member_that_lags_judges_addresses_by_the_current_state() {
+    let mut cluster = elected(3, named);
+    let leader = cluster.leader();
+    let follower = cluster.followers()[0];
+    request(&mut cluster, leader, 1, with_address(&[], 2, "right"));
+    cluster.assert_changed(leader, 1);
+    cluster.isolated.push(follower);
+    cluster.unlink(follower);
+    request(&mut cluster, leader, 2, with_address(&[], 2, "mistyped"));
+    for id in [4, 5] {
+        request(
+            &mut cluster,
+            leader,
+            id,
+            with_address(&[Change::AddLearner(NodeId(id))], id, "first"),
+        );
+        cluster.assert_changed(leader, id);
+    }
+
+    request(&mut cluster, follower, 1, with_address(&[], 2, "right"));
+    request(&mut cluster, follower, 2, with_address(&[], 4, "second"));
+    request(&mut cluster, follower, 3, with_address(&[Change::AddLearner(NodeId(5))], 5, "second"));
+    cluster.advance(5_000_000);
+    assert!(cluster.members[&follower].answers.is_empty());
+
+    cluster.isolated.clear();
+    cluster.assert_changed(follower, 1);
+    cluster.assert_changed(follower, 2);
+    let addresses = [2, 4, 5].map(|id| address(&cluster, id).unwrap());
+    assert_eq!(addresses, ["2/right", "4/second", "5/first"]);
 }

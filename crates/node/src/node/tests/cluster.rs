@@ -328,6 +328,8 @@ impl Cluster {
                     member.reports.push(report);
                     None
                 }
+                // The simulator and the tests with sockets cover lookups.
+                Action::Dial { peer, .. } if peer.0 == id => None,
                 Action::Dial { peer, address } => {
                     let id_part = address.split('/').next().unwrap_or_default();
                     assert_eq!(
