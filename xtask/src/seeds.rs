@@ -8,8 +8,8 @@ use std::process::Command;
 
 /// The page that lists the open failures.
 const MANUAL: &str = "docs/contributors/simulation.md";
-/// A random search begins below this seed. From 800,000,000 on, each range always has one kind of fault.
-const FIRST_SEED_MAX: u64 = 790_000_000;
+/// A random search begins below this seed. From 700,000,000 on, each range always has one kind of run.
+const FIRST_SEED_MAX: u64 = 690_000_000;
 
 /// Searches for this number of minutes, from the seed `first` or from a random seed.
 pub(crate) fn search(

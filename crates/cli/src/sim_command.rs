@@ -35,8 +35,8 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "COUNT", default_value_t = 1_000, conflicts_with = "seed")]
     seeds: u64,
 
-    /// The first seed. Each seed chooses some of all kinds of faults. From 1000000000 on, members
-    /// are always 30 to 150 ms apart.
+    /// The first seed. Each seed chooses some of all kinds of faults. From 700000000 to 799999999,
+    /// members always have the default options. From 1000000000 on, they are always 30 to 150 ms apart.
     #[arg(long, value_name = "N", default_value_t = 0, conflicts_with = "seed")]
     from: u64,
 

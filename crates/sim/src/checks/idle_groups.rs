@@ -173,14 +173,17 @@ fn failed_over(cluster: &Cluster<'_>) -> Condition {
     Ok(())
 }
 
-/// The host that has returned leads a third of its share at least, among its groups of three voters.
+/// The host that has returned leads a third of its share at least, among its groups of three voters without a better rank.
 fn leaders_spread(cluster: &mut Cluster<'_>) -> Condition {
     let mut groups = 0;
     let mut led = 0;
     for leader in cluster.workload_groups().into_iter().filter_map(|group| cluster.leader_of(group))
     {
         let voters = &leader.raft().membership().voters;
-        if voters.len() == 3 && voters.iter().any(|id| host_of(*id) == ISOLATED) {
+        let has_best_rank = voters
+            .iter()
+            .all(|id| cluster.election_rank(host_of(*id)) >= cluster.election_rank(ISOLATED));
+        if voters.len() == 3 && has_best_rank && voters.iter().any(|id| host_of(*id) == ISOLATED) {
             groups += 1;
             led += usize::from(host_of(leader.raft().id()) == ISOLATED);
         }

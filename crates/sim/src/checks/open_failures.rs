@@ -30,7 +30,7 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
         committed.is_some_and(|term| raft.term().0 >= term.0 + SHORT_TERMS_MIN)
     });
     let is_behind = |(_, last): (NodeId, Position)| working().any(|(_, other)| other > last);
-    if logs().any(is_distant_winner) {
+    if cluster.has_hosts() && logs().any(is_distant_winner) {
         Stall::DistantWinner
     } else if has_loss_with_many_groups && has_tiny_window && working().any(is_behind) {
         Stall::TinyWindow

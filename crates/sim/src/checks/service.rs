@@ -6,11 +6,10 @@ use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::engine::network::Replica;
-use crate::plan::zone;
 use crate::stall::Stall;
 use driftless_host::internal::host_of;
 use driftless_node::raft::internal::may_vote;
-use driftless_node::raft::{GroupId, Membership, NodeId, Raft};
+use driftless_node::raft::{GroupId, NodeId, Raft};
 
 /// A handshake, an election, a snapshot, a session and a command each take a few rounds. Elections may fail
 /// several times.
@@ -79,27 +78,7 @@ pub(crate) fn owing_replicas(
     if working.iter().any(|(replica, raft)| votes(raft.id()) && reaches_leader(replica)) {
         owing.retain(reaches_leader);
     }
-    if !covers_zones(membership, cluster.plan.zones, |id| {
-        owing.iter().any(|replica| replica.process.member == id)
-    }) {
-        owing.clear();
-    }
     owing
-}
-
-/// Whether each zone that must store an entry has a working voter.
-pub(crate) fn covers_zones(
-    membership: &Membership,
-    zones: u64,
-    is_working: impl Fn(NodeId) -> bool,
-) -> bool {
-    let voters = || membership.voters.iter().copied().filter(|id| !membership.is_witness(*id));
-    let covered =
-        |id| voters().any(|other| is_working(other) && zone(other, zones) == zone(id, zones));
-    let spans_zones =
-        voters().any(|one| voters().any(|other| zone(one, zones) != zone(other, zones)));
-    // A leader waits for a voter whose zone it has never learned, unless two other zones store the entry.
-    zones == 1 || voters().all(&is_working) || spans_zones && voters().all(covered)
 }
 
 /// Whether the members that are not dead are a quorum in the newest membership that they have.

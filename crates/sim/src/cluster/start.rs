@@ -93,6 +93,13 @@ impl Cluster<'_> {
         Ok(Some(process))
     }
 
+    /// The election rank of `id`. A quarter of the runs with default options have ranks.
+    pub(crate) fn election_rank(&self, id: NodeId) -> u32 {
+        let mut random = Random::new(self.plan.seed ^ u64::from_le_bytes(*b"the rank"));
+        let has_ranks = self.has_default_options && random.chance(1, 4);
+        if has_ranks { Random::new(random.draw() ^ id.0).below(4) as u32 } else { 0 }
+    }
+
     /// Opens the log of `id` on `disk`, or creates it.
     pub(crate) fn open_log<D: Disk>(&self, id: NodeId, disk: D) -> Result<Opened<D>, OpenError> {
         let member = &self.members[&id];
@@ -127,7 +134,7 @@ impl Cluster<'_> {
             let defaults = Config::new(id);
             options.raft.election_jitter_us = defaults.election_jitter_us;
             options.raft.catch_up_entries_max = defaults.catch_up_entries_max;
-            options.raft.election_rank = self.plan.election_rank(id);
+            options.raft.election_rank = self.election_rank(id);
         }
         options.apply_bytes_max = self.apply_bytes_max.unwrap_or(options.apply_bytes_max);
         options.compare_every_us = self.comparison_interval_us.unwrap_or(options.compare_every_us);

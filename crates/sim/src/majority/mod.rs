@@ -209,7 +209,7 @@ impl HealthyMajority {
             format!("group {} lacks voters.{}", group.0, describe_group(cluster, group))
         })?;
 
-        let mut served = Ok(());
+        // One voter at a time, because the requests at another voter could reveal a fault to the leader.
         for voter in voters {
             let replica = receiver_for(cluster, voter);
             let has_served = if cluster.has_hosts() && group == cluster.main_group() {
@@ -217,15 +217,15 @@ impl HealthyMajority {
             } else {
                 clients.probe(cluster, replica, since, cluster.plan.patience_us)
             };
-            served = served.and(require(has_served, Stall::Majority, || {
+            require(has_served, Stall::Majority, || {
                 let name = cluster.name(replica);
                 format!("{name} does not answer.{}", describe_group(cluster, group))
-            }));
+            })?;
         }
-        served.and(require(clients.probe_remotely(group, since), Stall::Majority, || {
+        require(clients.probe_remotely(group, since), Stall::Majority, || {
             let members = describe_group(cluster, group);
             format!("a typed client of group {} gets no answer.{members}", group.0)
-        }))
+        })
     }
 }
 

@@ -1,9 +1,9 @@
 //! Decides whether some members suffice for a group, whatever the others do.
 
-use crate::checks::service::covers_zones;
 use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::engine::network::Replica;
+use crate::plan::zone;
 use driftless_node::internal::SharedNode;
 use driftless_node::raft::internal::may_vote;
 use driftless_node::raft::{GroupId, Membership, NodeId, Position};
@@ -65,4 +65,15 @@ fn intact_members(
         }
     }
     intact
+}
+
+/// Whether each zone that must store an entry has a working voter.
+fn covers_zones(membership: &Membership, zones: u64, is_working: impl Fn(NodeId) -> bool) -> bool {
+    let voters = || membership.voters.iter().copied().filter(|id| !membership.is_witness(*id));
+    let covered =
+        |id| voters().any(|other| is_working(other) && zone(other, zones) == zone(id, zones));
+    let spans_zones =
+        voters().any(|one| voters().any(|other| zone(one, zones) != zone(other, zones)));
+    // A leader waits for a voter whose zone it has never learned, unless two other zones store the entry.
+    zones == 1 || voters().all(&is_working) || spans_zones && voters().all(covered)
 }

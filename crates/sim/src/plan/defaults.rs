@@ -43,10 +43,4 @@ impl Plan {
         self.latency_us = random.between(50, MILLI);
         self.latency_jitter_us = random.between(50, 2 * MILLI);
     }
-
-    /// The election rank of a member in a run with default options. A quarter of these runs have ranks.
-    pub(crate) fn election_rank(&self, id: NodeId) -> u32 {
-        let mut random = Random::new(self.seed ^ u64::from_le_bytes(*b"the rank"));
-        if random.chance(1, 4) { Random::new(random.draw() ^ id.0).below(4) as u32 } else { 0 }
-    }
 }

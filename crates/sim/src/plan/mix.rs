@@ -61,8 +61,10 @@ impl Scenario {
         scenario.draw_network(random);
         scenario.draw_planned_faults(random);
         scenario.draw_impairments(random);
-        // Without these two settings, a member behind a broken link can disrupt the others for ever.
-        if scenario.plan.pre_vote && scenario.plan.check_quorum && random.chance(2, 3) {
+        // Without these two settings, a member behind a broken link can disrupt the others for ever. The runs with a
+        // healthy majority check zones.
+        let Plan { pre_vote, check_quorum, zones, .. } = scenario.plan;
+        if pre_vote && check_quorum && zones == 1 && random.chance(2, 3) {
             scenario.outage = scenario.plan.draw_outage(random);
         }
         scenario.plan.faults.sort_by_key(|planned| planned.at_us);

@@ -5,7 +5,7 @@ use crate::engine::event::{Input, SimEvent, SingleWork, ToProcess};
 use crate::engine::network::Process;
 use crate::property::Check;
 use crate::system::{APPLY_RETRY_US, System};
-use driftless_node::{Action, Event};
+use driftless_node::{Action, Event, StopReason};
 
 impl System<'_> {
     pub(super) fn pass_to_single(&mut self, process: Process, input: Input) -> Check {
@@ -100,6 +100,10 @@ impl System<'_> {
                     self.cluster.on_dial_request(process, peer, &address);
                 }
                 Action::HangUp { peer } => self.cluster.on_hang_up(process, peer),
+                // The refusals that follow must not hide this cause.
+                Action::Stop(reason @ StopReason::MachineFailed { .. }) => {
+                    return self.on_stop(process, &reason);
+                }
                 Action::Stop(reason) => stop = Some(reason),
                 action => self.notify(replica, action)?,
             }

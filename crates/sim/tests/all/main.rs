@@ -4,6 +4,7 @@
 mod distance;
 mod hosts;
 mod joining;
+mod majority;
 mod mutations;
 mod outages;
 mod scenarios;

@@ -28,11 +28,11 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario, padding: usize) {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn a_group_serves_while_faults_last() {
-    campaign(600, |scenario| scenario, 200);
+    campaign(1_450, |scenario| scenario, 200);
 }
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn hosts_serve_while_faults_last() {
-    campaign(400, on_hosts, 600);
+    campaign(970, on_hosts, 600);
 }

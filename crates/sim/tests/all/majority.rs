@@ -1,0 +1,109 @@
+//! With default options, a healthy majority serves within seconds, and a failover is quick.
+
+use crate::support::Clients;
+use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, on_hosts, world_of_groups};
+use driftless_sim::node::raft::{Role, Term};
+use driftless_sim::plan::{Fault, PlannedFault, Target};
+use driftless_sim::{Campaign, Observation, Observer, Outcome, RunReport, Scenario, World};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+const MILLI: u64 = 1_000;
+const SECOND: u64 = 1_000_000;
+
+/// The scenario without its random faults, so that a campaign can run many seeds.
+fn shortened(mut scenario: Scenario) -> Scenario {
+    scenario.plan.faults.clear();
+    scenario.impairments.clear();
+    scenario.plan.active_us = 3 * SECOND;
+    scenario
+}
+
+/// Runs the first seeds, until one fails.
+fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario) {
+    let has_failed = AtomicBool::new(false);
+    let verdict = Campaign::new(DEFAULT_OPTIONS_SEEDS.start, seeds).run_scenarios(
+        |scenario| {
+            // Hosts with a hundred groups would take most of the time.
+            if scenario.plan.seed % 17 == 3 || has_failed.load(Relaxed) {
+                return Outcome { report: RunReport::default(), trace: 0, failure: None };
+            }
+            world_of_groups(adapt(shortened(scenario)), Clients::default).run()
+        },
+        |progress| has_failed.store(progress.failed > 0, Relaxed),
+    );
+    assert_eq!(verdict.failures, []);
+    assert!(verdict.report.to_string().contains("served under lasting faults"));
+}
+
+#[test]
+fn a_healthy_majority_of_members_serves() {
+    campaign(60, |scenario| scenario);
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn a_healthy_majority_of_hosts_serves() {
+    campaign(100, on_hosts);
+}
+
+#[test]
+fn half_of_all_seeds_have_default_options() {
+    let scenarios = (0..2_000).map(|seed| format!("{:?}", Scenario::draw(seed)));
+    let count = scenarios.filter(|text| text.contains("has_default_options: true")).count();
+    assert!((930..1_070).contains(&count), "{count}");
+}
+
+/// Measures the time from a fault until a later leader has committed an entry.
+struct Failover {
+    fault_at_us: u64,
+    term_before: Term,
+    took_us: Option<u64>,
+}
+
+impl Observer for Failover {
+    fn observe(&mut self, at_us: u64, what: Observation<'_>) {
+        let Observation::Step { member, .. } = what else { return };
+        let raft = member.node.unwrap().raft();
+        let committed = raft.log_terms().term_at(raft.commit_index());
+        if at_us < self.fault_at_us {
+            self.term_before = self.term_before.max(raft.term());
+        } else if raft.role() == Role::Leader && committed > Some(self.term_before) {
+            self.took_us.get_or_insert(at_us - self.fault_at_us);
+        }
+    }
+}
+
+fn median_failover_us(fault: Fault) -> u64 {
+    let mut times_us = Vec::new();
+    for seed in DEFAULT_OPTIONS_SEEDS.take(21) {
+        let mut scenario = shortened(Scenario::draw(seed));
+        let fault_at_us = SECOND + seed % 21 * 5 * MILLI;
+        scenario.plan.faults.push(PlannedFault { at_us: fault_at_us, fault });
+        scenario.plan.active_us = 5 * SECOND;
+        scenario.plan.think_us_max = 200 * MILLI;
+        scenario.plan.zones = 1;
+
+        let mut failover = Failover { fault_at_us, term_before: Term(0), took_us: None };
+        let outcome =
+            World::of_scenario(scenario, Clients::default()).observed(&mut failover).run();
+        assert_eq!(outcome.failure, None, "seed {seed}");
+        times_us.push(failover.took_us.unwrap_or(u64::MAX));
+    }
+    times_us.sort_unstable();
+    println!("failovers in microseconds: {times_us:?}");
+    times_us[times_us.len() / 2]
+}
+
+#[test]
+fn the_median_failover_after_a_killed_leader_takes_a_tenth_of_an_election_timeout_at_most() {
+    let median_us =
+        median_failover_us(Fault::Crash { target: Target::Leader(1), for_us: 4 * SECOND });
+    assert!((10 * MILLI..100 * MILLI).contains(&median_us), "{median_us}");
+}
+
+#[test]
+fn the_median_failover_after_a_silent_leader_takes_little_more_than_an_election_timeout() {
+    let median_us =
+        median_failover_us(Fault::Pause { target: Target::Leader(1), for_us: 4 * SECOND });
+    assert!((900 * MILLI..1_500 * MILLI).contains(&median_us), "{median_us}");
+}
