@@ -266,6 +266,6 @@ const DEVELOPMENT: &[PackageRule] = &[
         name: "workspace-hack",
         folder: "crates/workspace-hack",
         what: "no code: lets `cargo run` and `cargo test` share one build; not published",
-        imports: &["driftless-server", "driftless-tls"],
+        imports: &["driftless-checker", "driftless-server", "driftless-tls"],
     },
 ];
