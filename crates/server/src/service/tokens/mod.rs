@@ -181,7 +181,7 @@ impl Tokens {
 
     /// Whether a member has issued this `simple` token, whether or not it has ended.
     pub(super) fn is_genuine(token: &AuthToken, table: &AuthTable) -> bool {
-        shared_signer(table).is_some_and(|signer| signer.verify(token.as_str()).is_some())
+        shared_signer(table).is_some_and(|signer| signer.verify_signature(token.as_str()).is_some())
     }
 
     /// Issues a token for a user whose password was verified in this state. The names of the content are
@@ -245,7 +245,7 @@ impl Tokens {
         now: Instant,
     ) -> Option<Arc<Caller>> {
         let claims = match &self.kind {
-            TokenType::Simple { .. } => shared_signer(table)?.verify(token.as_str())?,
+            TokenType::Simple { .. } => shared_signer(table)?.verify_signature(token.as_str())?,
             TokenType::Jwt(keys) => keys.signer.verify(token.as_str())?,
         };
         let user = claims.get("username")?.as_str()?.to_owned();

@@ -151,6 +151,14 @@ impl Signer {
             Keys::Es512(keys) => keys.verify(token),
         }
     }
+
+    /// The content of a token that was signed with a secret, also after its end by the clock of this member.
+    pub(super) fn verify_signature(&self, token: &str) -> Option<Value> {
+        let Keys::Library { algorithm, public, .. } = &self.0 else { return None };
+        let mut validation = validation(*algorithm);
+        validation.validate_exp = false;
+        Some(jsonwebtoken::decode(token, public, &validation).ok()?.claims)
+    }
 }
 
 /// The keys and certificates in a PEM file. As in etcd, their labels are ignored.
