@@ -18,6 +18,7 @@ fn a_follower_that_stalls_with_the_whole_log_must_catch_up_again() {
         (45_795_424, lose(Target::Leader(3))),
     ];
     let plan = Plan {
+        seed: 1371,
         clients: 3,
         active_us: 57_943_154,
         think_us_max: 100_000,
@@ -39,6 +40,6 @@ fn a_follower_that_stalls_with_the_whole_log_must_catch_up_again() {
     assert_eq!(
         outcome.report.of(Situation::SurvivedOneLoss),
         3,
-        "the stall prevents the last loss"
+        "the stall prevents the first loss"
     );
 }
