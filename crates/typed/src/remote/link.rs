@@ -180,7 +180,7 @@ impl Link {
     /// How long the current member may wait for the cluster. A slow cluster is slow at its leader too, so a member
     /// that may be broken or cut off must not hold the client for long.
     fn member_wait_us(&self) -> u64 {
-        if self.route.is_doubtful { self.wait_us.min(2 * WAIT_US) } else { self.wait_us }
+        if self.route.is_doubtful { WAIT_US } else { self.wait_us }
     }
 
     /// Sends a request, after the welcome. Returns whether `deadline` limits the member's wait.
