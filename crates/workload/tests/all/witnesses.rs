@@ -4,9 +4,9 @@ use driftless_sim::plan::{Fault, PlannedFault, RequestedChange, Target};
 use driftless_sim::{Plan, Situation};
 use driftless_workload::run_bank;
 
-/// A burst of commands delays the answer to a heartbeat, so the stall begins before the leader has a new entry.
+/// A burst of commands stalls the follower just before a loss. Few seeds have that timing.
 #[test]
-fn a_follower_that_stalls_with_the_whole_log_must_catch_up_again() {
+fn a_follower_that_stalls_must_catch_up_again() {
     let (requested, pick) = (RequestedChange::AddWitness, 18_115_630_774_879_933_444);
     let lose = |target| Fault::LoseOneBesideWitness { target, for_us: 5_690_000 };
     let faults = [
@@ -18,7 +18,7 @@ fn a_follower_that_stalls_with_the_whole_log_must_catch_up_again() {
         (45_795_424, lose(Target::Leader(3))),
     ];
     let plan = Plan {
-        seed: 1371,
+        seed: 20_173,
         clients: 3,
         active_us: 57_943_154,
         think_us_max: 100_000,
@@ -37,9 +37,5 @@ fn a_follower_that_stalls_with_the_whole_log_must_catch_up_again() {
     };
     let outcome = run_bank(plan.into(), None);
     assert_eq!(outcome.failure, None);
-    assert_eq!(
-        outcome.report.of(Situation::SurvivedOneLoss),
-        3,
-        "the stall prevents the first loss"
-    );
+    assert_eq!(outcome.report.of(Situation::SurvivedOneLoss), 3, "the stall prevents one loss");
 }
