@@ -38,7 +38,7 @@ impl Backstop {
     }
 }
 
-/// What a leader knows about the ability of another voter to store entries.
+/// The ability of another voter to store entries, as its leader sees it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Voter {
     /// It has stored the entries, or waits for the leader's disk.

@@ -71,7 +71,7 @@ impl Node {
         }
     }
 
-    /// A link to `peer` has opened. That peer assumes the default until it is told otherwise.
+    /// A link to `peer` has opened. That peer counts this member as fit and as rank 0 until it receives this message.
     pub(in crate::node) fn repeat_fitness(&self, peer: NodeId, actions: &mut Vec<Action>) {
         let fitness = self.leadership.announced;
         if fitness != Fitness::default() {

@@ -24,12 +24,12 @@ use std::collections::BTreeMap;
 /// own vote. After them, a leader tries again, and a former leader campaigns if there is still no successor.
 const HAND_OVER_TIMEOUTS: u64 = 5;
 
-/// What a member knows and has done about the choice of a leader.
+/// The fitness of the members, and the state of this member's hand-over.
 #[derive(Debug, Default)]
 pub(super) struct Leadership {
-    /// What the peers have announced on their current links.
+    /// The fitness that the peers have announced on their current links.
     peers: BTreeMap<NodeId, Fitness>,
-    /// What this member has announced.
+    /// The fitness that this member has announced.
     announced: Fitness,
     pub(super) preference: Option<Preference>,
     /// Set while this member leads, but wants to hand over.
