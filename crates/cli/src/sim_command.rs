@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use clap::Args;
 use driftless_sim::campaign::{Verdict, WORLDS_TO_MEET_ALL};
-use driftless_sim::internal::{fault_count, missing_on_hosts, on_hosts};
+use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, fault_count, missing_on_hosts, on_hosts};
 use driftless_sim::plan::Sabotage;
 use driftless_sim::{Campaign, Progress, Scenario};
 use driftless_workload::{SimRecorder, shrink};
@@ -31,7 +31,7 @@ pub(crate) struct SimArguments {
     seed: Option<u64>,
 
     /// Run this many clusters. With a thousand or more, the command also fails if a required
-    /// fault never occurred.
+    /// fault never occurred, unless all of them have the default options.
     #[arg(long, value_name = "COUNT", default_value_t = 1_000, conflicts_with = "seed")]
     seeds: u64,
 
@@ -220,7 +220,9 @@ fn run_campaign(arguments: &SimArguments) -> Result<bool, Failure> {
             bar.draw(progress, began.elapsed());
         }
     });
-    let missing = if arguments.hosts && arguments.seeds >= WORLDS_TO_MEET_ALL {
+    let must_meet_all =
+        arguments.seeds >= WORLDS_TO_MEET_ALL && !DEFAULT_OPTIONS_SEEDS.contains(&arguments.from);
+    let missing = if arguments.hosts && must_meet_all {
         missing_on_hosts(&verdict.report)
     } else {
         verdict.missing.iter().map(|situation| situation.text()).collect()

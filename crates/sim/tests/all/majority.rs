@@ -1,6 +1,7 @@
 //! With default options, a healthy majority serves within seconds, and a failover is quick.
 
 use crate::support::Clients;
+use driftless_sim::campaign::WORLDS_TO_MEET_ALL;
 use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, on_hosts, world_of_groups};
 use driftless_sim::node::raft::{Role, Term};
 use driftless_sim::plan::{Fault, PlannedFault, Target};
@@ -33,6 +34,15 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario) {
     );
     assert_eq!(verdict.failures, []);
     assert!(verdict.report.to_string().contains("served under lasting faults"));
+}
+
+#[test]
+fn only_a_campaign_with_drawn_options_requires_all_situations() {
+    let do_nothing = |_| Outcome { report: RunReport::default(), trace: 0, failure: None };
+    let verdict = |from| Campaign::new(from, WORLDS_TO_MEET_ALL).run_scenarios(do_nothing, |_| {});
+
+    assert!(verdict(DEFAULT_OPTIONS_SEEDS.start).is_good());
+    assert!(!verdict(0).is_good());
 }
 
 #[test]
