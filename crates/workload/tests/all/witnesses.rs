@@ -4,38 +4,45 @@ use driftless_sim::plan::{Fault, PlannedFault, RequestedChange, Target};
 use driftless_sim::{Plan, Situation};
 use driftless_workload::run_bank;
 
-/// A burst of commands stalls the follower just before a loss. Few seeds have that timing.
-#[test]
-fn a_follower_that_stalls_must_catch_up_again() {
-    let (requested, pick) = (RequestedChange::AddWitness, 18_115_630_774_879_933_444);
-    let lose = |target| Fault::LoseOneBesideWitness { target, for_us: 5_690_000 };
+const LOSS_AT_US: u64 = 11_000_000;
+const ELECTION_TIMEOUT_US: u64 = 500_000;
+
+/// Whether the leader is lost after the data members were cut off from each other for `stall_us`.
+fn is_lost_after_stall(stall_us: u64) -> bool {
+    let requested = RequestedChange::AddWitness;
+    let for_us = 10 * ELECTION_TIMEOUT_US;
     let faults = [
-        (0, Fault::Bandwidth { us_per_kib: 15_000 }),
-        (4_000_000, Fault::Change { requested, pick, cut_us: 0 }),
-        (11_000_000, lose(Target::Leader(3))),
-        (22_924_384, lose(Target::Member(1))),
-        (34_935_245, lose(Target::Member(3))),
-        (45_795_424, lose(Target::Leader(3))),
+        (4_000_000, Fault::Change { requested, pick: 0, cut_us: 0 }),
+        (LOSS_AT_US - stall_us, Fault::PairCut { one: 1, other: 2, for_us: stall_us }),
+        (LOSS_AT_US, Fault::LoseOneBesideWitness { target: Target::Leader(1), for_us }),
     ];
     let plan = Plan {
-        seed: 20_173,
-        clients: 3,
-        active_us: 57_943_154,
-        think_us_max: 100_000,
-        patience_us: 2_276_000,
-        election_timeout_us: 569_000,
-        heartbeat_interval_us: 56_900,
-        message_bytes_max: 2_000,
-        latency_us: 9_000,
-        latency_jitter_us: 5_000,
+        seed: stall_us,
+        // With so few commands, a stall often begins with heartbeats alone.
+        clients: 1,
+        think_us_max: 300_000,
+        active_us: LOSS_AT_US + 2 * for_us,
+        election_timeout_us: ELECTION_TIMEOUT_US,
+        heartbeat_interval_us: ELECTION_TIMEOUT_US / 10,
+        latency_us: 1_000,
+        latency_jitter_us: 1_000,
         disk_us_max: 300,
-        cache_bytes_max: 1 << 20,
-        segment_bytes: 32_768,
-        reserve_bytes: 4_096,
         faults: faults.map(|(at_us, fault)| PlannedFault { at_us, fault }).into(),
         ..Plan::draw(140_701_471)
     };
+
     let outcome = run_bank(plan.into(), None);
-    assert_eq!(outcome.failure, None);
-    assert_eq!(outcome.report.of(Situation::SurvivedOneLoss), 3, "the stall prevents one loss");
+    assert_eq!(outcome.failure, None, "after a stall of {stall_us} us");
+    outcome.report.of(Situation::SurvivedOneLoss) == 1
+}
+
+/// After half an election timeout, the leader continues with the witness. It is then the only member with all data.
+#[test]
+fn a_follower_that_stalls_must_catch_up_again() {
+    let losses = |stalls_ms: std::ops::Range<u64>| {
+        stalls_ms.step_by(10).filter(|stall_ms| is_lost_after_stall(stall_ms * 1_000)).count()
+    };
+
+    assert_eq!(losses(10..100), 9, "a short stall prevents no loss");
+    assert!(losses(200..400) < 10, "a long stall prevents a loss if an entry waits");
 }
