@@ -2,7 +2,8 @@
 
 use crate::envelope::node_id;
 use crate::rules::Rules;
-use driftless_raft::{Input, Raft, Restored, Time, internal};
+use driftless_raft::internal::{DriverInput, inform};
+use driftless_raft::{Input, Raft, Restored, Time};
 
 /// The driver that a search imitates. Each profile adds to the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +45,7 @@ impl Profile {
     pub(crate) fn start(self, rules: &Rules, id: usize, disk: &Restored) -> Raft {
         let mut raft = rules.start(id, disk);
         if self != Self::Plain {
-            internal::allow_for_retransmissions(&mut raft);
+            inform(&mut raft, DriverInput::AllowForRetransmissions);
         }
         if self.quiesces() {
             let config = raft.state_mut().config;
@@ -57,7 +58,7 @@ impl Profile {
     pub(crate) fn report_links(self, rules: &Rules, id: usize, size: usize, raft: &mut Raft) {
         if self == Self::Host {
             let peers = (0..size).filter(|&peer| peer != id && rules.are_linked(id, peer));
-            internal::set_connected(raft, peers.map(node_id));
+            inform(raft, DriverInput::Connected(peers.map(node_id).collect()));
         }
     }
 

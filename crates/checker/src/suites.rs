@@ -3,6 +3,7 @@
 //! run with `cargo xtask check --deep`.
 
 mod deep_search;
+mod driver_inputs;
 mod expect;
 mod leadership;
 mod lost_disks;

@@ -1,53 +1,17 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
+pub use crate::driver_input::{DriverInput, inform};
 pub use crate::learner_rounds::LearnerRounds;
 
 use crate::message::Message;
 use crate::raft::Raft;
 use crate::roles::RoleState;
 use crate::rpc::is_well_formed;
-use crate::types::{NodeId, Promotion, Round, Time};
-use alloc::vec::Vec;
-
-/// Sets the peers that the driver can send to. A leader then quiesces without the others, so the driver
-/// must end the quiescence when it reaches one of them.
-pub fn set_connected(raft: &mut Raft, peers: impl Iterator<Item = NodeId>) {
-    raft.server.connected = Some(peers.collect());
-}
-
-/// Sets the peers whose programs are too old to apply the log. They are about to stop, so only a forced change promotes them.
-pub fn set_too_old(raft: &mut Raft, peers: impl Iterator<Item = NodeId>) {
-    raft.server.too_old = peers.collect();
-}
-
-/// Sets the order in which this leader prefers its successors, if it steps down without a named target.
-pub fn set_successors(raft: &mut Raft, successors: Vec<NodeId>) {
-    if let RoleState::Leader(leader) = &mut raft.role {
-        leader.successors = successors;
-    }
-}
-
-/// Makes this leader step down with the next [`Input::Wake`](crate::Input::Wake). It may be elected again.
-pub fn resign(raft: &mut Raft) {
-    if let RoleState::Leader(leader) = &mut raft.role {
-        leader.resigns = true;
-    }
-}
+use crate::types::{NodeId, Round, Time};
 
 /// Whether this member follows a leader that has quiesced, and so expects no heartbeats.
 pub fn is_quiesced_follower(raft: &Raft) -> bool {
     matches!(&raft.role, RoleState::Follower(follower) if follower.is_quiesced)
-}
-
-/// Sets which learners a leader promotes by itself.
-pub fn set_promotion(raft: &mut Raft, promotion: Promotion) {
-    raft.server.config.promotion = promotion;
-}
-
-/// The driver uses TCP, which doubles its pause after each lost packet. So a connection can be silent for twice as long
-/// as packets were lost, and a leader waits for a second election timeout unless the connection has ended.
-pub fn allow_for_retransmissions(raft: &mut Raft) {
-    raft.server.retransmission_us = raft.server.config.election_timeout_us;
 }
 
 /// Whether the member may vote. After the loss of its disk, it may not until it is re-admitted.
@@ -58,11 +22,6 @@ pub fn may_vote(raft: &Raft) -> bool {
 /// When the last quiescence of this leader has ended.
 pub fn woke_at(raft: &Raft) -> Option<Time> {
     raft.role.as_leader()?.woke_at
-}
-
-/// Makes the next step write a record, which contains the commit index.
-pub fn write_hard_state(raft: &mut Raft) {
-    raft.server.outbox.write_hard_state();
 }
 
 /// The newest round that this member has opened as leader.

@@ -121,6 +121,7 @@ pub mod change;
 mod commit;
 mod context;
 mod display;
+mod driver_input;
 pub mod effect;
 mod former_names;
 pub mod input;

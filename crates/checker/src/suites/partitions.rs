@@ -13,7 +13,7 @@ use super::mutations::print_row;
 use super::random::Random;
 use crate::disk;
 use crate::envelope::node_id;
-use driftless_raft::internal::allow_for_retransmissions;
+use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{
     Config, Effect, Effects, Input, Membership, Memberships, Message, Moment, NodeId, Raft,
     Restored, Role, Term, TermRange, Time,
@@ -104,7 +104,7 @@ impl Network {
             let mut raft = Raft::new(config, disk.clone(), moment).expect("a sound disk");
             // With an even seed, the members are configured as in a node.
             if seed.is_multiple_of(2) {
-                allow_for_retransmissions(&mut raft);
+                inform(&mut raft, DriverInput::AllowForRetransmissions);
             }
             raft
         };

@@ -18,7 +18,7 @@ use crate::situations::{
 };
 use crate::violation::{Check, catch};
 use crate::{Action, Bounds, ClockStep, NEW_DISK, Rules, State};
-use driftless_raft::internal::write_hard_state;
+use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{Change, Effects, Input, Message, Moment, Raft, Role, SnapshotOutcome};
 
 const MEMBERS: usize = 5;
@@ -260,7 +260,7 @@ fn other_input(state: &mut State, random: &mut Random, coverage: &mut Coverage) 
         }
         11 if state.profile.quiesces() => Input::Forwarded,
         12 if state.profile == Profile::Host => {
-            state.alter(id, |member| write_hard_state(&mut member.raft));
+            state.alter(id, |member| inform(&mut member.raft, DriverInput::WriteHardState));
             Input::Wake
         }
         13 if state.profile == Profile::Host => {

@@ -11,6 +11,7 @@ use crate::storage::cache::cost;
 use driftless_codec::frame::AppendHead;
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::SnapshotMeta;
+use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::progress::Flow;
 use driftless_raft::{
     Effect, Index, Input, Message, Moment, NodeId, ReadId, ReadRefusal, SnapshotOutcome, Term, Time,
@@ -150,7 +151,7 @@ impl Node {
     fn allow_applying(&mut self, mut through: Index, actions: &mut Vec<Action>) {
         if let Some(records) = &mut self.storage.commit_records {
             if records.want(through) {
-                driftless_raft::internal::write_hard_state(&mut self.raft);
+                inform(&mut self.raft, DriverInput::WriteHardState);
                 self.steps.then(Input::Wake);
             }
             through = records.applicable();

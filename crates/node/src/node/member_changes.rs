@@ -8,7 +8,7 @@ use crate::node::Node;
 use crate::port::{Action, Answer, Report, RequestError, RequestToken};
 use crate::requests::refuse;
 use driftless_codec::{EntryKind, PeerFrame};
-use driftless_raft::internal::{answered_round, woke_at};
+use driftless_raft::internal::{DriverInput, answered_round, inform, woke_at};
 use driftless_raft::{
     Change, ChangeRefusal, Index, Input, Moment, NodeId, Role, Time, TransferRefusal,
 };
@@ -248,7 +248,7 @@ impl Node {
             let is_too_old =
                 |id: &NodeId| self.peers.versions_of(*id).is_some_and(|it| !it.covers(agreed));
             let too_old = self.peers.reached().keys().copied().filter(is_too_old);
-            driftless_raft::internal::set_too_old(&mut self.raft, too_old);
+            inform(&mut self.raft, DriverInput::TooOld(too_old.collect()));
         }
         let context = ChangeContext {
             now: moment.now,

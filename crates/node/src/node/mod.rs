@@ -53,6 +53,7 @@ use driftless_codec::frame::{ForwardRefusal, Setup};
 use driftless_codec::{Version, Versions};
 use driftless_log::{Identity, KnownPeer, Recovered};
 use driftless_machine::Durable;
+use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{
     Index, Input, Moment, NodeId, Note, Position, Promotion, Raft, Restored, Time,
 };
@@ -175,7 +176,7 @@ impl Node {
         config.catch_up_entries_max = options.catch_up_entries_max();
         let mut raft = Raft::new(config, restored, moment).map_err(StartError::Restart)?;
         raft.restore_lease_promise(lease_promise_us, moment.now);
-        driftless_raft::internal::allow_for_retransmissions(&mut raft);
+        inform(&mut raft, DriverInput::AllowForRetransmissions);
         let mut node = Self {
             steps: Steps::new(),
             lifecycle: Lifecycle::default(),

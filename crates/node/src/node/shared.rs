@@ -7,6 +7,7 @@ use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, Report, StopReason};
 use crate::storage::commit_records::CommitRecords;
 use driftless_codec::internal::{ApplyProbe, PeerMessage};
+use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{Index, Input, Membership, Moment, NodeId, Promotion, Time, Zone};
 use std::collections::BTreeSet;
 
@@ -124,8 +125,8 @@ impl Node {
         actions: &mut Vec<Action>,
     ) {
         if !self.sharing.is_alone() {
-            let reached = self.peers.reached().keys().copied();
-            driftless_raft::internal::set_connected(&mut self.raft, reached);
+            let reached = self.peers.reached().keys().copied().collect();
+            inform(&mut self.raft, DriverInput::Connected(reached));
             // The leader does not notice a link between two followers, so they must expect no heartbeat.
             if self.raft.leader().is_some_and(|leader| leader == peer || leader == self.raft.id()) {
                 self.end_quiescence(moment, actions);
@@ -142,7 +143,7 @@ impl SharedNode for Node {
             has_waiting_handshake: false,
         };
         self.comparer.follow_commands();
-        driftless_raft::internal::set_connected(&mut self.raft, std::iter::empty());
+        inform(&mut self.raft, DriverInput::Connected([].into()));
     }
 
     fn set_preference(&mut self, preference: Preference) {
@@ -166,7 +167,7 @@ impl SharedNode for Node {
             && !self.is_damaged()
             && !self.lifecycle.has_stopped()
         {
-            driftless_raft::internal::write_hard_state(&mut self.raft);
+            inform(&mut self.raft, DriverInput::WriteHardState);
             self.step(moment, Input::Wake, actions);
         }
     }
@@ -288,7 +289,7 @@ impl SharedNode for Node {
     fn set_moving(&mut self, is_moving: bool) {
         if self.options.raft.promotion == Promotion::All {
             let promotion = if is_moving { Promotion::Readmitted } else { Promotion::All };
-            driftless_raft::internal::set_promotion(&mut self.raft, promotion);
+            inform(&mut self.raft, DriverInput::Promotion(promotion));
         }
     }
 

@@ -6,7 +6,7 @@
 
 use crate::node::Node;
 use crate::port::Action;
-use driftless_raft::internal::{answered_round, resign};
+use driftless_raft::internal::{DriverInput, answered_round, inform};
 use driftless_raft::{Index, Input, Moment, NodeId, Role, Term, Time};
 
 /// A leader steps down after this many election timeouts without progress.
@@ -67,7 +67,7 @@ impl Node {
             && self.could_others_commit(now, &standstill)
         {
             self.name_successors(now);
-            resign(&mut self.raft);
+            inform(&mut self.raft, DriverInput::Resign);
             self.step(moment, Input::Wake, actions);
         }
     }

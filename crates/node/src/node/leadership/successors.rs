@@ -1,6 +1,7 @@
 //! The order in which the other voters should succeed a leader.
 
 use crate::node::Node;
+use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::progress::{Flow, Progress};
 use driftless_raft::{GroupId, Index, NodeId, Time};
 use std::cmp::Reverse;
@@ -93,6 +94,6 @@ impl Node {
     /// Gives the order to the algorithm, which is about to end this leadership itself.
     pub(super) fn name_successors(&mut self, now: Time) {
         let order = successors(self, now).collect();
-        driftless_raft::internal::set_successors(&mut self.raft, order);
+        inform(&mut self.raft, DriverInput::Successors(order));
     }
 }

@@ -1,6 +1,7 @@
 //! Which memberships are reported to the driver when appends arrive, and which learners are promoted.
 
 use crate::one_member::{BOB, CAROL, ME, Member, at, elected, follower, heard_by, plain, stored};
+use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{
     Change, Config, Effect, Index, Input, Membership, MembershipEntry, Message, NodeId, Promotion,
     Round, Term, TermRange, internal,
@@ -40,7 +41,9 @@ fn only_a_forced_change_promotes_a_learner_whose_program_is_too_old() {
             let mut membership = Membership::of([ME, BOB]);
             membership.learners.insert(CAROL);
             let mut me = elected(Config { promotion, ..plain() }, membership);
-            internal::set_too_old(&mut me.raft, is_too_old.then_some(CAROL).into_iter());
+            if is_too_old {
+                inform(&mut me.raft, DriverInput::TooOld([CAROL].into()));
+            }
             me.use_permissions();
             for peer in [BOB, CAROL] {
                 me.hear(peer, heard_by(1, internal::round(&me.raft).0));

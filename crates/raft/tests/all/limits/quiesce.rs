@@ -3,6 +3,7 @@
 use crate::one_member::{
     BOB, CAROL, ME, Member, TIMEOUT, append, at, elected, heard_by, plain, sent, started, stored,
 };
+use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{
     Change, ChangeRefusal, Config, Effect, Index, Input, Membership, Message, NodeId, ReadId,
     Restored, Role, Round, Term, TermRange, Time,
@@ -231,7 +232,7 @@ fn a_leader_that_wakes_up_changes_the_members_only_when_their_quorum_has_answere
 #[test]
 fn a_leader_that_has_quiesced_without_a_member_does_not_wait_for_its_answer() {
     let mut me = quiesced();
-    driftless_raft::internal::set_connected(&mut me.raft, [BOB].into_iter());
+    inform(&mut me.raft, DriverInput::Connected([BOB].into()));
     me.now = me.now.after(100 * TIMEOUT);
     assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::QuorumUnreachable));
 }
@@ -240,7 +241,7 @@ fn a_leader_that_has_quiesced_without_a_member_does_not_wait_for_its_answer() {
 #[test]
 fn a_repeated_change_is_refused_in_the_end_if_a_connected_member_is_silent() {
     let mut me = quiesced();
-    driftless_raft::internal::set_connected(&mut me.raft, [BOB, CAROL].into_iter());
+    inform(&mut me.raft, DriverInput::Connected([BOB, CAROL].into()));
     me.now = me.now.after(100 * TIMEOUT);
     for round in 2..=11 {
         assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::TermNotCommitted), "round {round}");
