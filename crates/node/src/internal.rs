@@ -4,6 +4,7 @@ pub use crate::apply::portable::{ContinuedLog, PortableEntry};
 pub use crate::apply::restored_state::add_removed;
 pub use crate::node::comparison::enable_comparisons;
 pub use crate::node::forced::{begin_with_snapshot, continue_alone};
+pub use crate::node::invariants::check_invariants;
 pub use crate::node::leadership::successors::{Preference, Priority, successors};
 pub use crate::node::member_changes::{Readmission, readmissions};
 pub use crate::node::shared::{Memory, SharedNode};

@@ -190,6 +190,7 @@ impl Raft {
             Candidate(candidacy) => candidacy.election_deadline,
             Leader(leader) => return leader.wake(server, context),
         };
+
         if context.now() >= election_deadline && !role.waits_for_own_vote(server, context) {
             if let Some(leader) = role.known_leader(server) {
                 server.mark_unreachable(leader);
@@ -250,6 +251,7 @@ impl Raft {
         if view != before {
             context.effect(Effect::RoleChanged { role, term, leader });
         }
+
         let ServerState { outbox, hard_state, log_terms, .. } = &mut self.server;
         if let Some(record) = outbox.seal(*hard_state, log_terms.last().index) {
             context.effect(Effect::Persist(record));
@@ -257,6 +259,7 @@ impl Raft {
         // Promises that depend on no record in flight are due at once.
         outbox.hold_promises();
         self.release_promises(context);
+
         if let Leader(leader) = &mut self.role
             && let Err(reason) = leader.finish_step(&self.server, context)
         {

@@ -78,9 +78,9 @@ pub(crate) struct Prepared {
     pub(crate) admitted: Vec<AdmittedCommand>,
     pub(crate) session_events: Vec<SessionEvent>,
     /// Whether members, addresses or agreed versions have changed.
-    pub(crate) members: bool,
+    pub(crate) changes_members: bool,
     /// Whether there is a step of a comparison among the entries.
-    pub(crate) comparison: bool,
+    pub(crate) has_comparison: bool,
     /// The first entry that arrived without its data. Only witnesses may receive such entries.
     pub(crate) placeholder: Option<Position>,
 }
@@ -143,6 +143,11 @@ impl Applier {
     /// The Raft algorithm allows to apply the entries up to `last`.
     pub(crate) fn allow(&mut self, last: Index) {
         self.target = self.target.max(last);
+    }
+
+    /// The last entry that may be applied.
+    pub(crate) fn last_allowed(&self) -> Index {
+        self.target
     }
 
     /// The first and last index to apply next; `None` if there is nothing to apply or applying must
@@ -295,7 +300,7 @@ impl Applier {
                 EntryKind::Noop => {
                     let Some(step) = ComparisonEntry::decode(&entry.payload) else { continue };
                     applied_members.apply_comparison(entry.position.index, step);
-                    prepared.comparison = true;
+                    prepared.has_comparison = true;
                     // The state is frozen right after this entry.
                     if applied_members.tally().at == entry.position.index {
                         break;
@@ -305,13 +310,13 @@ impl Applier {
                     prepared.placeholder = prepared.placeholder.or(Some(entry.position));
                 }
                 EntryKind::Membership | EntryKind::Versions => {
-                    prepared.members |= apply_member_entry(entry, applied_members);
+                    prepared.changes_members |= apply_member_entry(entry, applied_members);
                     if ends_sessions(applied_members) {
                         sessions.close_removed(applied_members.removed());
                     }
                 }
                 EntryKind::PeerAddress | EntryKind::Founders => {
-                    prepared.members |= apply_member_entry(entry, applied_members);
+                    prepared.changes_members |= apply_member_entry(entry, applied_members);
                 }
                 EntryKind::Session => {
                     // An entry that does not decode has no effect. No node writes such entries.

@@ -23,6 +23,8 @@ impl Node {
         {
             return;
         }
+
+        // A snapshot that waits replaces the state, so no other work on that state is useful.
         if let Some(meta) = self.snapshots.take_due_load() {
             if !self.is_worth_loading(meta.last.index) {
                 self.advance_state_machine(actions);
@@ -35,22 +37,34 @@ impl Node {
         if self.storage.repair.lacks_snapshot() {
             return;
         }
+
+        // A snapshot freezes the state between two batches, so it precedes the next batch.
         if self.is_witness() {
             self.compact_as_witness(actions);
         } else if self.may_save_snapshot() && self.knows_members() {
-            self.snapshots.begin_saving();
-            let last = self.applier.applied();
-            let membership = self.raft.log_terms().membership_at(last.index).clone();
-            let meta = SnapshotMeta { last, membership };
-            let sidecar = self.applier.sidecar();
-            let maker = self.peers.incarnation();
-            actions.push(Action::Snapshot(SnapshotJob::Save { meta, sidecar, maker }));
+            self.save_snapshot(actions);
         }
+        self.apply_next_batch(actions);
+    }
+
+    fn save_snapshot(&mut self, actions: &mut Vec<Action>) {
+        self.snapshots.begin_saving();
+        let last = self.applier.applied();
+        let membership = self.raft.log_terms().membership_at(last.index).clone();
+        let meta = SnapshotMeta { last, membership };
+        let sidecar = self.applier.sidecar();
+        let maker = self.peers.incarnation();
+        actions.push(Action::Snapshot(SnapshotJob::Save { meta, sidecar, maker }));
+    }
+
+    /// Applies the next committed entries if they are in memory, and otherwise reads them from the log.
+    fn apply_next_batch(&mut self, actions: &mut Vec<Action>) {
         let Some((first, last)) = self.applier.next() else { return };
         let last = self.storage.repair.readable(last);
         if last < first {
             return;
         }
+
         let bytes_max = self.options.apply_bytes_max;
         if let Some(entries) = self.applier.take_read_ahead(first) {
             self.apply_read(entries, actions);
@@ -122,13 +136,14 @@ impl Node {
             commands,
             admitted,
             session_events,
-            members,
-            comparison,
+            changes_members,
+            has_comparison,
             placeholder,
         } = prepared;
         if entries == 0 {
             return;
         }
+
         // Only witnesses receive such entries, possibly before they know that they are witnesses.
         self.lifecycle.joins_as_witness |= placeholder.is_some() && self.may_be_witness();
         if let Some(placeholder) = placeholder
@@ -140,10 +155,11 @@ impl Node {
         if self.changes.versions.is_too_old(self.agreed_versions(), actions) {
             return;
         }
-        if members {
+
+        if changes_members {
             self.members_changed(actions);
         }
-        if comparison || members {
+        if has_comparison || changes_members {
             self.comparer.mark_outdated();
         }
         self.snapshots.count(entries, bytes);
@@ -160,6 +176,7 @@ impl Node {
                 }
             }
         }
+
         if self.is_witness() {
             // A witness does not use its state machine.
             self.applied_through(through, actions);
@@ -191,6 +208,7 @@ impl Node {
             Ok(None) => return,
             Err(reason) => return actions.push(Action::Stop(reason)),
         };
+
         let differs = self.differs(self.raft.id());
         let mut fresh = admitted.iter().filter(|admitted| admitted.is_fresh);
         for (admitted, reply) in fresh.by_ref().zip(replies) {
@@ -205,6 +223,7 @@ impl Node {
                 actions.push(Action::Answer { token, answer });
             }
         }
+
         match self.applier.job() {
             Some(rest) => actions.push(Action::Apply(rest)),
             None => self.applied_through(through, actions),

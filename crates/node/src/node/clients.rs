@@ -1,19 +1,15 @@
-//! Requests of this member's clients. A leader proposes their commands, and a follower forwards
+//! Requests of this member's clients. A leader proposes their commands (`proposing.rs`), and a follower forwards
 //! them to the leader. Reads are answered once they are confirmed. All requests fail at their
 //! deadline.
 
-use crate::envelope::{ENVELOPE_BYTES, OPEN_SESSION_BYTES};
+use crate::envelope::ENVELOPE_BYTES;
 use crate::node::Node;
 use crate::port::{Action, Answer, ClientRequest, MESSAGE_PAYLOAD_MAX, RequestError};
-use crate::requests::proposals::TAKEN_MAX;
 use crate::requests::{refuse, refuse_all};
 use crate::retry::HOUSEKEEPING_US;
-use crate::storage::log_space::entry_bytes;
-use crate::storage::payloads::new_entry;
-use crate::timekeeper::TICK_BYTES;
 use bytes::Bytes;
 use driftless_codec::frame::ForwardRefusal;
-use driftless_codec::{Entry, EntryKind, PeerFrame, Version};
+use driftless_codec::{EntryKind, PeerFrame, Version};
 use driftless_raft::{Input, Moment, NodeId, Role, Time};
 
 /// The approximate maximum size of the commands in one forwarding frame.
@@ -100,120 +96,66 @@ impl Node {
         }
     }
 
-    /// As leader: proposes all waiting entries that the log has space for now.
-    pub(super) fn propose(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        while self.propose_some(moment, actions) {}
-    }
+    /// Passes the waiting requests on, each kind as one batch: to the algorithm, or to the leader.
+    pub(super) fn flush_requests(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        self.refuse_if_unable_to_serve(actions);
 
-    /// Makes one proposal from the waiting entries. Returns whether the proposal has reached its
-    /// maximum size, in which case more entries may be waiting.
-    fn propose_some(&mut self, moment: Moment, actions: &mut Vec<Action>) -> bool {
-        let is_waiting =
-            !self.requests.forwarded.is_empty() || self.requests.proposals.is_waiting();
-        if !is_waiting && !self.timekeeper.is_due() {
-            return false;
-        }
-        let needs_tick = match self.timekeeper.is_used_at(self.agreed_versions()) {
-            Some(true) => self.timekeeper.is_outdated(moment.now, self.raft.term()),
-            // The entries of earlier leaders may contain the agreement, and ticks.
-            Some(false) if self.applier.applied().term != self.raft.term() => return false,
-            Some(false) | None => false,
-        };
-        let is_out_of_space = self.is_out_of_space(moment.now);
-        if is_out_of_space {
-            self.refuse_for_full_disk(actions);
-        }
-        if self.storage.payloads.unapplied_bytes() > self.pending_bytes_max() {
-            self.refuse_forwarded(ForwardRefusal::Busy, actions);
-            return false;
-        }
-        let budget = self.storage.space.budget();
-        let mut free = if is_out_of_space { budget.freeing } else { budget.any };
-        let mut entries: Vec<Entry> = Vec::new();
-        if free >= entry_bytes(OPEN_SESSION_BYTES)
-            && let Some(open) = self.requests.proposals.open_session(moment.now)
-        {
-            free -= entry_bytes(open.len());
-            entries.push(new_entry(EntryKind::Session, open));
-        }
-        let tick_bytes = if needs_tick { entry_bytes(TICK_BYTES) } else { 0 };
-        let tick_fits = needs_tick && free >= tick_bytes;
-        free = free.saturating_sub(tick_bytes);
-        let forwarded = self.requests.forwarded.take(&mut free);
-        entries.extend(forwarded.iter().map(|(_, kind, bytes)| new_entry(*kind, bytes.clone())));
-        let space = &self.storage.space;
-        let is_allowed = |command: &Bytes| !is_out_of_space || space.frees_space(command);
-        let own = self.requests.proposals.take_allowed(free, is_allowed);
-        let is_full = own.len() == TAKEN_MAX;
-        let sequences: Vec<u64> = own.iter().map(|(sequence, _)| *sequence).collect();
-        entries.extend(own.into_iter().map(|(_, payload)| new_entry(EntryKind::Command, payload)));
-        // The last space of a full disk is for commands that free some.
-        let is_for_timer = needs_tick && self.timekeeper.is_due() && !is_out_of_space;
-        let has_tick = tick_fits
-            && (is_for_timer || entries.iter().any(|entry| entry.kind == EntryKind::Command));
-        if has_tick {
-            entries.insert(0, new_entry(EntryKind::Noop, self.timekeeper.tick(moment)));
-        }
-        self.claim_space(tick_bytes, is_for_timer && !has_tick, actions);
-        if entries.is_empty() {
-            return false;
-        }
-        let count = entries.len() as u64;
-        self.storage.payloads.offer(entries.into());
-        self.step(moment, Input::Propose { count }, actions);
-        let is_refused = self.steps.take_refusal();
-        if is_refused {
-            self.storage.payloads.end_offer();
-            self.requests.proposals.put_back(sequences.into_iter());
-            self.requests.forwarded.put_back(forwarded);
+        self.requests.proposals.submit_initial();
+        let leader = self.raft.leader();
+        if leader == Some(self.raft.id()) {
+            self.propose(moment, actions);
+        } else {
             self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
-        } else if has_tick {
-            self.timekeeper.appended(moment.now, self.raft.last());
+            if let Some(leader) = leader {
+                self.forward(moment, leader, actions);
+            }
         }
-        is_full && !is_refused
+
+        self.send_leader_requests(moment, actions);
+        self.requests.leader_replies.send(&self.peers, actions);
+        self.confirm_reads(moment, actions);
     }
 
-    /// When this member must append a tick for a timer.
-    pub(super) fn tick_deadline(&self) -> Option<Time> {
-        let is_used = self.timekeeper.is_used_at(self.agreed_versions())?;
-        let deadline = self.timekeeper.deadline(self.raft.term(), self.applier.applied().index);
-        deadline.filter(|_| is_used && self.raft.role() == Role::Leader)
+    /// While requests were waiting, this member may have learnt that it is a witness, or that its state is corrupt.
+    fn refuse_if_unable_to_serve(&mut self, actions: &mut Vec<Action>) {
+        if self.requests.proposals.is_idle() && self.requests.reads.is_idle() {
+            return;
+        }
+        let error = if self.is_witness() {
+            RequestError::Witness
+        } else if self.is_corrupt() {
+            RequestError::Corrupt
+        } else {
+            return;
+        };
+
+        refuse_all(self.requests.proposals.refuse_unsent(error), actions);
+        refuse_all(self.requests.reads.stop(error), actions);
     }
 
-    /// Refuses all waiting commands except those that free space.
-    fn refuse_for_full_disk(&mut self, actions: &mut Vec<Action>) {
-        let space = &self.storage.space;
-        let frees_space = |command: &Bytes| space.frees_space(command);
-        let answers =
-            self.requests.proposals.refuse_unsent_except(RequestError::DiskFull, frees_space);
-        refuse_all(answers, actions);
-        let is_allowed = |kind, payload: &Bytes| space.is_allowed_when_full(kind, payload);
-        for (peer, frame) in
-            self.requests.forwarded.refuse_except(ForwardRefusal::DiskFull, is_allowed)
-        {
-            self.peers.send(peer, &frame, actions);
+    /// Asks the algorithm for the read index of the next batch of reads.
+    fn confirm_reads(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        if self.storage.repair.is_repairing() {
+            return;
         }
-    }
+        let Some(id) = self.requests.reads.next_batch(moment.now) else { return };
 
-    /// The entries that are still waiting did not fit into the log. Asks the log for more space,
-    /// and refuses forwarded entries if too many are waiting.
-    fn claim_space(&mut self, tick_bytes: u64, is_tick_waiting: bool, actions: &mut Vec<Action>) {
-        let unfitting =
-            self.requests.forwarded.next_bytes().or_else(|| self.requests.proposals.next_bytes());
-        let unfitting = unfitting.or(is_tick_waiting.then_some(0)).map(|bytes| bytes + tick_bytes);
-        if let Some(job) = unfitting.and_then(|bytes| self.storage.space.request_claim(bytes)) {
-            actions.push(Action::Log(job));
+        // With a lease, the same step confirms the read.
+        let has_lease = self.raft.has_lease(moment.now);
+        let deadline = self.requests.reads.requested_until();
+        self.step(moment, Input::Read { id, deadline }, actions);
+        if has_lease {
+            self.requests.reads.count_by_lease(id);
         }
-        if self.requests.forwarded.bytes() > self.pending_bytes_max() {
-            self.refuse_forwarded(ForwardRefusal::Busy, actions);
-        }
+        self.serve_reads(actions);
     }
 
     /// As follower: forwards all waiting commands to the leader.
-    pub(super) fn forward(&mut self, moment: Moment, leader: NodeId, actions: &mut Vec<Action>) {
+    fn forward(&mut self, moment: Moment, leader: NodeId, actions: &mut Vec<Action>) {
         if !self.peers.reaches(leader) || !self.requests.proposals.may_forward(moment.now) {
             return;
         }
+
         if self.requests.proposals.session().is_none()
             && !self.is_witness()
             && let Some(open) = self.requests.proposals.open_session(moment.now)
@@ -221,6 +163,7 @@ impl Node {
             let frame = PeerFrame::Forward { entries: vec![(EntryKind::Session, open)] };
             self.send_to_leader(moment, leader, &frame, actions);
         }
+
         while let Some(bytes) = self.requests.proposals.next_bytes() {
             let own = self.requests.proposals.take(FORWARD_BYTES_MAX.max(bytes));
             if own.is_empty() {

@@ -14,7 +14,8 @@ use driftless_log::SnapshotMeta;
 use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::progress::Flow;
 use driftless_raft::{
-    Effect, Index, Input, Message, Moment, NodeId, ReadId, ReadRefusal, SnapshotOutcome, Term, Time,
+    Effect, Index, Input, Membership, Message, Moment, NodeId, Position, ReadId, ReadRefusal,
+    SnapshotOutcome, Term, Time, TransferOutcome,
 };
 
 impl Node {
@@ -89,40 +90,12 @@ impl Node {
             Effect::AcceptChange { at, .. } => self.changes.set_result(Ok(at.index)),
             Effect::RefuseChange { reason } => self.changes.set_result(Err(reason)),
             Effect::MembershipChanged { membership } => {
-                let me = self.raft.id();
-                if self.lifecycle.joins_as_witness
-                    && membership.contains(me)
-                    && !membership.is_witness(me)
-                {
-                    // This member has received entries without their data, or has lost its data. It
-                    // cannot be a data member.
-                    let at = self.applier.applied();
-                    actions.push(Action::Stop(StopReason::WithoutData(at)));
-                }
-                self.peers.mark_due();
-                self.changes.mark_due();
+                self.on_new_membership(&membership, actions);
             }
             Effect::RefuseTransfer { reason } => self.changes.transfers.refuse(reason),
-            Effect::TransferEnded { to, outcome } => {
-                self.changes.mark_due();
-                // A target that has the whole log was told to start its election. Over slow links, that news is late.
-                let last = self.raft.last().index;
-                let was_told =
-                    self.raft.followers().any(|(id, it)| id == to && it.match_index() == last);
-                let wait_us = if was_told { self.options.raft.election_timeout_us } else { 0 };
-                self.changes.transfers.ended(to, outcome, moment.now.after(wait_us));
-            }
+            Effect::TransferEnded { to, outcome } => self.on_transfer_end(moment.now, to, outcome),
             Effect::Apply { through } => self.allow_applying(through, actions),
-            Effect::Restore { snapshot } => {
-                let membership = self.raft.log_terms().membership_at(snapshot.index).clone();
-                let meta = SnapshotMeta { last: snapshot, membership };
-                if self.is_witness() {
-                    self.witness_restored(meta, actions);
-                } else {
-                    self.snapshots.restore(meta);
-                    self.advance_state_machine(actions);
-                }
-            }
+            Effect::Restore { snapshot } => self.restore_snapshot(snapshot, actions),
             Effect::ReadReady { id, index } => {
                 self.requests.reads.confirmed(id, index);
                 self.changes.read_confirmed(id, index);
@@ -138,6 +111,42 @@ impl Node {
                 self.peers.mark_due();
                 actions.push(Action::StatusChanged);
             }
+        }
+    }
+
+    /// A membership is in the log, and so in effect.
+    fn on_new_membership(&mut self, membership: &Membership, actions: &mut Vec<Action>) {
+        let me = self.raft.id();
+        let is_data_member = membership.contains(me) && !membership.is_witness(me);
+        if is_data_member && self.lifecycle.joins_as_witness {
+            // This member has received entries without their data, or has lost its data.
+            actions.push(Action::Stop(StopReason::WithoutData(self.applier.applied())));
+        }
+
+        self.peers.mark_due();
+        self.changes.mark_due();
+    }
+
+    fn on_transfer_end(&mut self, now: Time, to: NodeId, outcome: TransferOutcome) {
+        self.changes.mark_due();
+
+        // A target that has the whole log was told to start its election. Over slow links, that news is late.
+        let last = self.raft.last().index;
+        let was_told =
+            self.raft.followers().any(|(id, progress)| id == to && progress.match_index() == last);
+        let wait_us = if was_told { self.options.raft.election_timeout_us } else { 0 };
+        self.changes.transfers.ended(to, outcome, now.after(wait_us));
+    }
+
+    /// The snapshot up to `last` has durably replaced the log, and must replace the state.
+    fn restore_snapshot(&mut self, last: Position, actions: &mut Vec<Action>) {
+        let membership = self.raft.log_terms().membership_at(last.index).clone();
+        let meta = SnapshotMeta { last, membership };
+        if self.is_witness() {
+            self.witness_restored(meta, actions);
+        } else {
+            self.snapshots.restore(meta);
+            self.advance_state_machine(actions);
         }
     }
 
@@ -184,24 +193,29 @@ impl Node {
             self.steps.then(Input::Unreadable { to, term });
             return;
         }
-        if let Some(entries) = self.storage.payloads.range(first, last_max, bytes_max) {
-            self.replication.notices.entries_sent(to, term, head.round, moment.now);
-            if first <= head.leader_commit || self.is_probed(to) {
-                return self.send_backlog(&permission, &entries.to_entries(), actions);
-            }
-            let last = Index(head.prev_log.index.0 + entries.count() as u64);
-            let bytes = entries.bytes();
-            let frame = self.replication.frame(&permission, last, entries.iter());
-            self.peers.send_frame(to, frame, actions);
-            self.steps.then(Input::Sent { to, term, last, bytes });
-        } else {
+
+        let Some(entries) = self.storage.payloads.range(first, last_max, bytes_max) else {
+            // The entries are no longer in memory. They are sent when the log has read them.
             actions.push(self.storage.read(
                 ReadPurpose::Send(permission),
                 first,
                 last_max,
                 bytes_max,
             ));
+            return;
+        };
+
+        self.replication.notices.entries_sent(to, term, head.round, moment.now);
+        let is_behind = first <= head.leader_commit || self.is_probed(to);
+        if is_behind {
+            return self.send_backlog(&permission, &entries.to_entries(), actions);
         }
+
+        let last = Index(head.prev_log.index.0 + entries.count() as u64);
+        let bytes = entries.bytes();
+        let frame = self.replication.frame(&permission, last, entries.iter());
+        self.peers.send_frame(to, frame, actions);
+        self.steps.then(Input::Sent { to, term, last, bytes });
     }
 
     /// Sends entries to a follower that is behind, in small frames.

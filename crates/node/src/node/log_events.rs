@@ -8,8 +8,10 @@ use crate::replication::Permission;
 use crate::storage::ReadPurpose;
 use crate::storage::cache::follows;
 use driftless_codec::Entry;
-use driftless_codec::frame::AppendHead;
-use driftless_raft::{Input, Moment, Role};
+use driftless_raft::{Index, Input, Moment, NodeId, Position, Role};
+
+/// The entries that the log has read, or why it could not.
+type ReadResult = Result<Vec<Entry>, ReadFailure>;
 
 impl Node {
     pub(super) fn log_done(&mut self, moment: Moment, done: LogDone, actions: &mut Vec<Action>) {
@@ -61,77 +63,95 @@ impl Node {
         &mut self,
         moment: Moment,
         id: u64,
-        entries: Result<Vec<Entry>, ReadFailure>,
+        read: ReadResult,
         actions: &mut Vec<Action>,
     ) {
-        match (self.storage.end_read(id), entries) {
-            (None, _) => {}
-            (Some(ReadPurpose::Send(permission)), entries) => {
-                let Permission { to, head: AppendHead { term, prev_log: prev, .. }, .. } =
-                    permission;
-                let log_terms = self.raft.log_terms();
-                let is_in_log = |entry: &Entry| log_terms.contains(entry.position);
-                match entries {
-                    Ok(entries)
-                        if log_terms.contains(prev)
-                            && follows(prev, &entries)
-                            && entries.iter().all(is_in_log)
-                            && !entries.is_empty() =>
-                    {
-                        self.send_backlog(&permission, &entries, actions);
-                    }
-                    Err(ReadFailure::Damaged(position)) if log_terms.contains(position) => {
-                        if self.snapshots.to_send().is_some()
-                            && self.snapshots.covers(position.index)
-                        {
-                            // The follower gets the snapshot instead.
-                            actions.push(Action::Report(Report::EntryDamaged(position)));
-                            self.steps.then(Input::Unreadable { to, term });
-                            self.compact_covered(moment, actions);
-                        } else {
-                            self.on_damage(moment.now, position, actions);
-                            self.steps.then(Input::Unreadable { to, term });
-                        }
-                    }
-                    Err(ReadFailure::Io(why)) => {
-                        actions.push(Action::Stop(StopReason::LogFailed(why)));
-                    }
-                    Ok(_) | Err(ReadFailure::Damaged(_) | ReadFailure::Gone) => {
-                        self.steps.then(Input::Unreadable { to, term });
-                    }
-                }
-                if let Some(input) = self.steps.next() {
-                    self.step(moment, input, actions);
+        match self.storage.end_read(id) {
+            Some(ReadPurpose::Send(permission)) => {
+                self.on_read_to_send(moment, &permission, read, actions);
+            }
+            Some(ReadPurpose::Repair { to }) => self.on_read_for_repair(to, read, actions),
+            Some(ReadPurpose::Apply { first }) => {
+                self.on_read_to_apply(moment, first, read, actions);
+            }
+            None => {}
+        }
+    }
+
+    /// Sends a follower the entries that were no longer in memory, or tells the algorithm that it cannot.
+    fn on_read_to_send(
+        &mut self,
+        moment: Moment,
+        permission: &Permission,
+        read: ReadResult,
+        actions: &mut Vec<Action>,
+    ) {
+        let unreadable = Input::Unreadable { to: permission.to, term: permission.head.term };
+        match read {
+            Ok(entries) if self.are_still_in_log(permission.head.prev_log, &entries) => {
+                self.send_backlog(permission, &entries, actions);
+            }
+            Err(ReadFailure::Damaged(position)) if self.raft.log_terms().contains(position) => {
+                if self.snapshots.to_send().is_some() && self.snapshots.covers(position.index) {
+                    // The follower gets the snapshot instead.
+                    actions.push(Action::Report(Report::EntryDamaged(position)));
+                    self.steps.then(unreadable);
+                    self.compact_covered(moment, actions);
+                } else {
+                    self.on_damage(moment.now, position, actions);
+                    self.steps.then(unreadable);
                 }
             }
-            (Some(ReadPurpose::Repair { to }), entries) => match entries {
-                Ok(entries) => self.send_repair_entries(to, entries, actions),
-                Err(ReadFailure::Io(why)) => {
-                    actions.push(Action::Stop(StopReason::LogFailed(why)));
-                }
-                // Another member may have them.
-                Err(ReadFailure::Gone | ReadFailure::Damaged(_)) => {}
-            },
-            (Some(ReadPurpose::Apply { first }), entries) => {
-                // A snapshot may have replaced these entries in the meantime.
-                if !self.applier.end_reading(first) || self.snapshots.must_load() {
-                    self.advance_state_machine(actions);
-                    return;
-                }
-                match entries {
-                    Ok(entries) => self.apply_read(entries.into_iter(), actions),
-                    Err(ReadFailure::Damaged(position)) => {
-                        self.on_damage(moment.now, position, actions);
-                    }
-                    Err(ReadFailure::Gone) => {
-                        let why = format!("entry {first} must be applied, but the log lacks it");
-                        actions.push(Action::Stop(StopReason::LogFailed(why)));
-                    }
-                    Err(ReadFailure::Io(why)) => {
-                        actions.push(Action::Stop(StopReason::LogFailed(why)));
-                    }
-                }
+            Err(ReadFailure::Io(why)) => actions.push(Action::Stop(StopReason::LogFailed(why))),
+            Ok(_) | Err(ReadFailure::Damaged(_) | ReadFailure::Gone) => self.steps.then(unreadable),
+        }
+
+        // No step is running that would take the queued input.
+        if let Some(input) = self.steps.next() {
+            self.step(moment, input, actions);
+        }
+    }
+
+    /// Whether `entries` follow `prev` in the log, which may have been truncated or compacted during the read.
+    fn are_still_in_log(&self, prev: Position, entries: &[Entry]) -> bool {
+        let log_terms = self.raft.log_terms();
+        !entries.is_empty()
+            && log_terms.contains(prev)
+            && follows(prev, entries)
+            && entries.iter().all(|entry| log_terms.contains(entry.position))
+    }
+
+    /// Sends entries to a peer whose own copies are damaged.
+    fn on_read_for_repair(&mut self, to: NodeId, read: ReadResult, actions: &mut Vec<Action>) {
+        match read {
+            Ok(entries) => self.send_repair_entries(to, entries, actions),
+            Err(ReadFailure::Io(why)) => actions.push(Action::Stop(StopReason::LogFailed(why))),
+            // Another member may have them.
+            Err(ReadFailure::Gone | ReadFailure::Damaged(_)) => {}
+        }
+    }
+
+    fn on_read_to_apply(
+        &mut self,
+        moment: Moment,
+        first: Index,
+        read: ReadResult,
+        actions: &mut Vec<Action>,
+    ) {
+        // A snapshot may have replaced these entries in the meantime.
+        if !self.applier.end_reading(first) || self.snapshots.must_load() {
+            self.advance_state_machine(actions);
+            return;
+        }
+
+        match read {
+            Ok(entries) => self.apply_read(entries.into_iter(), actions),
+            Err(ReadFailure::Damaged(position)) => self.on_damage(moment.now, position, actions),
+            Err(ReadFailure::Gone) => {
+                let why = format!("entry {first} must be applied, but the log lacks it");
+                actions.push(Action::Stop(StopReason::LogFailed(why)));
             }
+            Err(ReadFailure::Io(why)) => actions.push(Action::Stop(StopReason::LogFailed(why))),
         }
     }
 }

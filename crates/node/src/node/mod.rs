@@ -9,6 +9,7 @@ mod elections;
 pub(crate) mod forced;
 mod frames;
 mod full_disks;
+pub(crate) mod invariants;
 mod joining;
 mod leader_requests;
 pub(crate) mod leadership;
@@ -17,16 +18,16 @@ mod log_events;
 mod log_repair;
 pub(crate) mod machine_port;
 pub(crate) mod member_changes;
+mod proposing;
 pub(crate) mod shared;
 mod sharing;
 pub(crate) mod snapshot_turns;
 mod snapshots;
+mod start;
 pub(crate) mod steps;
 mod waits;
 
-use crate::apply::applied_members::AppliedMembers;
-use crate::apply::sessions::Sessions;
-use crate::apply::{Applier, sidecar};
+use crate::apply::Applier;
 use crate::comparison::Comparer;
 use crate::membership::Changes;
 use crate::membership::slow_apply::SlowApply;
@@ -38,8 +39,7 @@ use crate::node::steps::Steps;
 use crate::peers::Peers;
 use crate::peers::dialling::MembershipView;
 use crate::port::{
-    Action, Answer, Event, LogJob, MemberOptions, Members, NodeOptions, RequestError, Status,
-    StopReason, VersionStatus,
+    Action, Answer, Event, MemberOptions, Members, RequestError, Status, StopReason, VersionStatus,
 };
 use crate::replication::Replication;
 use crate::requests::{Requests, refuse, refuse_all};
@@ -47,16 +47,9 @@ use crate::retry::HOUSEKEEPING_US;
 use crate::snapshots::Snapshots;
 use crate::snapshots::turns::Turns;
 use crate::storage::Storage;
-use crate::storage::log_repair::can_be_repaired;
 use crate::timekeeper::Timekeeper;
-use driftless_codec::frame::{ForwardRefusal, Setup};
 use driftless_codec::{Version, Versions};
-use driftless_log::{Identity, KnownPeer, Recovered};
-use driftless_machine::Durable;
-use driftless_raft::internal::{DriverInput, inform};
-use driftless_raft::{
-    Index, Input, Moment, NodeId, Note, Position, Promotion, Raft, Restored, Time,
-};
+use driftless_raft::{Input, Moment, NodeId, Note, Position, Raft, Time};
 use std::collections::BTreeMap;
 
 // The path of this type in earlier releases.
@@ -85,124 +78,7 @@ pub struct Node {
     sharing: Sharing,
 }
 
-impl MemberOptions {
-    /// How many entries are kept for followers that answer: derived from `retained_entries`, so
-    /// that one option determines the size of the log.
-    fn catch_up_entries_max(&self) -> u64 {
-        const RETAINED_FACTOR: u64 = 10;
-        const CATCH_UP_ENTRIES_MIN: u64 = 10_000;
-        let derived = self.retained_entries.saturating_mul(RETAINED_FACTOR);
-        self.raft.catch_up_entries_max.min(derived.max(CATCH_UP_ENTRIES_MIN))
-    }
-}
-
 impl Node {
-    /// Creates a node from the content of its log and its state machine. `known_peers` are the
-    /// identities that the log remembers. Call [`Node::flush`] immediately afterwards.
-    pub fn new(
-        options: NodeOptions,
-        identity: Identity,
-        recovered: Recovered,
-        known_peers: BTreeMap<NodeId, KnownPeer>,
-        machine: &Durable,
-        moment: Moment,
-    ) -> Result<Self, StartError> {
-        Self::with_options(options.into(), identity, recovered, known_peers, machine, moment)
-    }
-
-    pub(crate) fn with_options(
-        options: MemberOptions,
-        identity: Identity,
-        recovered: Recovered,
-        known_peers: BTreeMap<NodeId, KnownPeer>,
-        machine: &Durable,
-        moment: Moment,
-    ) -> Result<Self, StartError> {
-        if options.raft.id != identity.node_id {
-            return Err(StartError::AnotherMember {
-                options: options.raft.id,
-                directory: identity.node_id,
-            });
-        }
-        options.check()?;
-        let Identity { node_id, incarnation, replacement, lease_promise_us, .. } = identity;
-        let Recovered { group, hard_state, trail: log_terms, membership: _, snapshot, damaged } =
-            recovered;
-        let is_witness = options.witness || log_terms.membership().is_witness(node_id);
-        if let Some(position) = damaged.first()
-            && !can_be_repaired(node_id, is_witness, log_terms.membership())
-        {
-            return Err(StartError::EntryDamaged(*position));
-        }
-        let snapshot = snapshot.filter(|snapshot| snapshot.last > Position::ZERO);
-        let in_machine = Position::new(machine.position.term, machine.position.index);
-        // The log cannot check a position before its base. The entries there are committed.
-        if in_machine.index >= log_terms.base().index && !log_terms.contains(in_machine) {
-            return Err(StartError::Machine(
-                "it has applied entries that the log does not contain",
-            ));
-        }
-        let own = sidecar::decode(&machine.sidecar)
-            .map_err(|_| StartError::Machine("its sidecar cannot be decoded"))?;
-        if own.is_none() && in_machine.index > Index(0) {
-            // Without the sessions, this member would apply other commands than the other
-            // members.
-            return Err(StartError::Machine("it has a state, but no sidecar"));
-        }
-        let at_base =
-            || AppliedMembers::of(log_terms.membership_at(log_terms.base().index).clone());
-        let (sessions, applied_members) = own.unwrap_or_else(|| (Sessions::default(), at_base()));
-        let at_snapshot = snapshot.as_ref().map_or(Position::ZERO, |snapshot| snapshot.last);
-        let applied = if is_witness { in_machine.max(at_snapshot) } else { in_machine };
-        let mut snapshots = Snapshots::new(snapshot.clone());
-        let mut hard_state = hard_state;
-        if let Some(newest) = snapshot {
-            hard_state.commit_index = hard_state.commit_index.max(newest.last.index);
-            if newest.last.index > in_machine.index && !is_witness {
-                snapshots.request_load(newest);
-            }
-        }
-        let nonce = moment.random.rotate_left(16);
-        let committed_at_start = hard_state.commit_index;
-        let setup = Setup { promise_us: options.raft.promise_us(), zone: options.raft.zone };
-        let mut peers = Peers::new(identity, nonce, setup, group, known_peers);
-        peers.set_unassigned_addresses(&options.unassigned_addresses);
-        let replacement = replacement.then_some(incarnation);
-        let restored = Restored { hard_state, trail: log_terms, replacement };
-        let mut config = options.raft.clone();
-        if options.readmit_lost_disks && config.promotion == Promotion::ByHand {
-            config.promotion = Promotion::Readmitted;
-        }
-        config.catch_up_entries_max = options.catch_up_entries_max();
-        let mut raft = Raft::new(config, restored, moment).map_err(StartError::Restart)?;
-        raft.restore_lease_promise(lease_promise_us, moment.now);
-        inform(&mut raft, DriverInput::AllowForRetransmissions);
-        let mut node = Self {
-            steps: Steps::new(),
-            lifecycle: Lifecycle::default(),
-            peers,
-            storage: Storage::new(group, &options, damaged, committed_at_start),
-            replication: Replication::new(group),
-            requests: Requests::new(&options, moment.random),
-            changes: Changes::new(moment.random.rotate_left(48), committed_at_start),
-            applier: Applier::new(applied, sessions, applied_members),
-            snapshots,
-            turns: Turns::new(&options.raft),
-            comparer: Comparer::default(),
-            timekeeper: Timekeeper::default(),
-            elections: Elections::default(),
-            leadership: Leadership::default(),
-            slow_apply: SlowApply::new(options.raft.election_timeout_us),
-            sharing: Sharing::Alone,
-            options,
-            raft,
-        };
-        if node.options.is_cluster_closed {
-            node.close_cluster();
-        }
-        Ok(node)
-    }
-
     /// Sets addresses at which any peer may be found if this member has moved. The handshake shows
     /// which one answers. To be called before the first event.
     pub fn set_unassigned_addresses(&mut self, addresses: &[String]) {
@@ -217,20 +93,14 @@ impl Node {
             }
             return;
         }
-        let from = actions.len();
-        let is_repairing = self.storage.repair.is_repairing();
-        let (raft, stalls, housekeeping) =
-            (&self.raft, &mut self.storage.stalls, self.lifecycle.housekeeping_at);
-        let of_raft = || raft.deadline().filter(|_| !is_repairing);
-        let of_host = self.sharing.take_pause();
-        let deadline = || match of_host {
-            Some(was_paused) => was_paused.then_some(Time(0)),
-            None => of_raft().into_iter().chain(housekeeping).min(),
-        };
-        if self.lifecycle.has_started() && stalls.was_paused(moment.now, deadline) {
+        let first_action = actions.len();
+
+        // The algorithm must learn of a pause before all events that have arrived during it.
+        if self.was_paused(moment.now) {
             self.slow_apply.resumed(moment.now);
             self.step(moment, Input::Paused, actions);
         }
+
         match event {
             Event::Wake => self.wake(moment, actions),
             Event::Client(request) => self.on_client_request(moment, request, actions),
@@ -251,9 +121,27 @@ impl Node {
                 self.on_application_reply(moment, to, reply, actions);
             }
         }
-        if actions[from..].iter().any(|action| matches!(action, Action::Stop(_))) {
+
+        if actions[first_action..].iter().any(|action| matches!(action, Action::Stop(_))) {
             self.stop(actions);
         }
+    }
+
+    /// Whether the process was suspended since the last event, which shows in a deadline that has long passed.
+    fn was_paused(&mut self, now: Time) -> bool {
+        let host_was_paused = self.sharing.take_pause();
+        if !self.lifecycle.has_started() {
+            return false;
+        }
+
+        let is_repairing = self.storage.repair.is_repairing();
+        self.storage.stalls.was_paused(now, || match host_was_paused {
+            // A busy host serves its members late, so only the host can tell a pause.
+            Some(true) => Some(Time(0)),
+            Some(false) => None,
+            None if is_repairing => self.lifecycle.housekeeping_at,
+            None => self.raft.deadline().into_iter().chain(self.lifecycle.housekeeping_at).min(),
+        })
     }
 
     /// Call this after all waiting events were handled. Proposes, forwards and confirms the
@@ -263,15 +151,10 @@ impl Node {
             return;
         }
         if self.lifecycle.start() {
-            // No entries are handed to the log before it has reported its free space.
-            actions.push(Action::Log(LogJob::Claim { bytes: 0 }));
-            if self.storage.repair.is_repairing() {
-                self.report_repair(actions);
-            } else {
-                self.step(moment, Input::Wake, actions);
-            }
-            self.advance_state_machine(actions);
+            self.begin(moment, actions);
         }
+
+        // The node's own duties come first, because they queue entries that join the proposal below.
         self.request_repair(moment.now, actions);
         self.advance_changes(moment, actions);
         self.look_for_members(moment.now, actions);
@@ -280,60 +163,43 @@ impl Node {
         self.agree_on_versions(moment, actions);
         self.advance_comparison(moment, actions);
         self.report_refusal(moment.now, actions);
-        let has_requests = !self.requests.proposals.is_idle() || !self.requests.reads.is_idle();
-        if has_requests && (self.is_witness() || self.is_corrupt()) {
-            // This member may have learnt of it while requests were waiting.
-            let error =
-                if self.is_witness() { RequestError::Witness } else { RequestError::Corrupt };
-            refuse_all(self.requests.proposals.refuse_unsent(error), actions);
-            refuse_all(self.requests.reads.stop(error), actions);
-        }
-        self.requests.proposals.submit_initial();
-        match self.raft.leader() {
-            Some(leader) if leader == self.raft.id() => self.propose(moment, actions),
-            leader => {
-                self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
-                if let Some(leader) = leader {
-                    self.forward(moment, leader, actions);
-                }
-            }
-        }
-        self.send_leader_requests(moment, actions);
-        self.requests.leader_replies.send(&self.peers, actions);
-        if !self.storage.repair.is_repairing()
-            && let Some(id) = self.requests.reads.next_batch(moment.now)
-        {
-            let deadline = self.requests.reads.requested_until();
-            // With a lease, the same step confirms the read.
-            let has_lease = self.raft.has_lease(moment.now);
-            self.step(moment, Input::Read { id, deadline }, actions);
-            if has_lease {
-                self.requests.reads.count_by_lease(id);
-            }
-            self.serve_reads(actions);
-        }
+
+        self.flush_requests(moment, actions);
         self.take_turns(moment.now, actions);
+
+        // The timers come last, because they depend on what still waits.
         self.review_leadership(moment, actions);
-        let idle = self.requests.is_idle()
-            && self.changes.is_idle()
-            && self.changes.versions.is_idle()
-            && self.peers.is_idle()
-            && self.lifecycle.stops_at.is_none()
-            && self.lifecycle.joining.is_none()
-            && self.storage.repair.is_done()
-            && !self.is_corrupt()
-            && self.snapshots.is_idle()
-            && self.turns.is_idle()
-            && (self.requests.proposals.session().is_some() || self.is_witness());
-        if idle {
+        self.schedule_housekeeping(moment.now);
+    }
+
+    /// Requests and retries have no timers of their own. One timer checks them all, for as long as any is pending.
+    fn schedule_housekeeping(&mut self, now: Time) {
+        if !self.has_pending_requests() && !self.has_pending_duties() {
             self.lifecycle.housekeeping_at = None;
         } else if self.lifecycle.housekeeping_at.is_none() {
-            // Thousands of groups may wait at once, and must not occupy their host with these checks.
-            let of_host =
-                if self.sharing.is_alone() { 0 } else { self.options.raft.election_timeout_us / 4 };
-            let after_us = HOUSEKEEPING_US.max(of_host);
-            self.lifecycle.housekeeping_at = Some(moment.now.after(after_us));
+            let mut after_us = HOUSEKEEPING_US;
+            if !self.sharing.is_alone() {
+                // Thousands of groups may wait at once, and must not occupy their host with these checks.
+                after_us = after_us.max(self.options.raft.election_timeout_us / 4);
+            }
+            self.lifecycle.housekeeping_at = Some(now.after(after_us));
         }
+    }
+
+    /// Whether a client or the operator waits for an answer, or this member for its session.
+    fn has_pending_requests(&self) -> bool {
+        let lacks_session = self.requests.proposals.session().is_none() && !self.is_witness();
+        lacks_session || !self.requests.is_idle() || !self.changes.is_idle()
+    }
+
+    /// Whether the node has work of its own that may have to be repeated.
+    fn has_pending_duties(&self) -> bool {
+        let is_joining_or_leaving =
+            self.lifecycle.joining.is_some() || self.lifecycle.stops_at.is_some();
+        let needs_repair = !self.storage.repair.is_done() || self.is_corrupt();
+        let is_busy_with_snapshots = !self.snapshots.is_idle() || !self.turns.is_idle();
+        let is_busy_with_peers = !self.peers.is_idle() || !self.changes.versions.is_idle();
+        is_joining_or_leaving || needs_repair || is_busy_with_snapshots || is_busy_with_peers
     }
 
     /// When to send [`Event::Wake`] at the latest. `None`: never.
@@ -341,21 +207,23 @@ impl Node {
         if self.lifecycle.has_stopped() {
             return None;
         }
-        let own = self
-            .lifecycle
-            .housekeeping_at
-            .into_iter()
-            .chain(self.storage.stalls.deadline(self.raft.role()));
-        let own = own.chain(self.replication.notices.deadline()).chain(self.comparison_deadline());
-        self.raft
-            .deadline()
-            .filter(|_| !self.storage.repair.is_repairing())
-            .into_iter()
-            .chain(own)
-            .chain(self.tick_deadline())
-            .chain(self.peers.search_deadline())
-            .chain(self.leadership_deadline())
-            .min()
+
+        let deadlines = [
+            self.raft_deadline(),
+            self.lifecycle.housekeeping_at,
+            self.storage.stalls.deadline(self.raft.role()),
+            self.replication.notices.deadline(),
+            self.comparison_deadline(),
+            self.tick_deadline(),
+            self.peers.search_deadline(),
+            self.leadership_deadline(),
+        ];
+        deadlines.into_iter().flatten().min()
+    }
+
+    /// The deadline of the algorithm, which takes no step while the log is being repaired.
+    fn raft_deadline(&self) -> Option<Time> {
+        if self.storage.repair.is_repairing() { None } else { self.raft.deadline() }
     }
 
     /// The current status.
@@ -458,31 +326,38 @@ impl Node {
 
     /// Does the work whose time has come.
     fn wake(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        let deadline = self.raft.deadline().filter(|_| !self.storage.repair.is_repairing());
-        if deadline.is_some_and(|deadline| deadline <= moment.now) {
+        if self.raft_deadline().is_some_and(|deadline| deadline <= moment.now) {
             self.step(moment, Input::Wake, actions);
             self.serve_reads(actions);
         }
         if self.tick_deadline().is_some_and(|deadline| deadline <= moment.now) {
             self.timekeeper.mark_due(moment.now);
         }
+
         self.send_due_notices(moment.now, actions);
         self.check_disk_stall(moment, actions);
         self.review_leadership(moment, actions);
         self.look_for_members(moment.now, actions);
         self.advance_comparison(moment, actions);
+
         if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
-            self.lifecycle.housekeeping_at = None;
-            self.changes.mark_due();
-            self.peers.mark_due();
-            self.requests.expire(moment.now, self.raft.leader().is_some(), actions);
-            if self.snapshots.end_pause(moment.now) {
-                self.advance_state_machine(actions);
-            }
-            let stall_us = self.options.raft.snapshot_stall_us;
-            for (to, term) in self.snapshots.stalled(moment.now, stall_us) {
-                self.sending_failed(moment, to, term, "the follower timed out".into(), actions);
-            }
+            self.do_housekeeping(moment, actions);
+        }
+    }
+
+    /// Ends the requests and transfers whose time is over, and lets the next flush repeat the others.
+    fn do_housekeeping(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        self.lifecycle.housekeeping_at = None;
+        self.changes.mark_due();
+        self.peers.mark_due();
+        self.requests.expire(moment.now, self.raft.leader().is_some(), actions);
+
+        if self.snapshots.end_pause(moment.now) {
+            self.advance_state_machine(actions);
+        }
+        let stall_us = self.options.raft.snapshot_stall_us;
+        for (to, term) in self.snapshots.stalled(moment.now, stall_us) {
+            self.sending_failed(moment, to, term, "the follower timed out".into(), actions);
         }
     }
 
@@ -504,6 +379,7 @@ impl Node {
                 self.lifecycle.stops_at = None;
             }
         }
+
         if self.lifecycle.stops_at.is_some_and(|at| at <= now) {
             actions.push(Action::Stop(StopReason::Removed));
             self.stop(actions);

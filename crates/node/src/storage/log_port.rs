@@ -27,34 +27,18 @@ pub fn run_log_jobs<D: Disk>(
     jobs: &mut VecDeque<LogJob>,
     done: &mut Vec<LogDone>,
 ) -> bool {
-    let mut left: VecDeque<LogJob> = VecDeque::new();
-    let mut append_left = false;
+    let mut postponed = Postponed::default();
     while let Some(job) = jobs.pop_front() {
         match job {
-            LogJob::Append { .. } if append_left => left.push_back(job),
+            LogJob::Append { .. } if postponed.has_append => postponed.jobs.push_back(job),
             LogJob::Append { ticket, record } => {
-                let mut batch = vec![(ticket, record)];
-                let mut bytes = batch[0].1.entries.payload_bytes();
-                while batch.len() < RECORDS_MAX
-                    && bytes < BYTES_MAX
-                    && let Some(LogJob::Append { .. }) = jobs.front()
-                    && let Some(LogJob::Append { ticket, record }) = jobs.pop_front()
-                {
-                    bytes += record.entries.payload_bytes();
-                    batch.push((ticket, record));
+                let batch = take_batch((ticket, record), jobs);
+                for (ticket, record) in append(log, batch, done) {
+                    postponed.add_append(ticket, record);
                 }
-                let unwritten = append(log, batch, done);
-                append_left = !unwritten.is_empty();
-                let unwritten = unwritten.into_iter();
-                left.extend(unwritten.map(|(ticket, record)| LogJob::Append { ticket, record }));
             }
             LogJob::Read { id, first, last, bytes_max } => {
-                let entries =
-                    log.read(group, first, last, bytes_max).map_err(|error| match error {
-                        ReadError::Compacted { .. } | ReadError::Beyond { .. } => ReadFailure::Gone,
-                        ReadError::Damaged { position } => ReadFailure::Damaged(position),
-                        error => ReadFailure::Io(error.to_string()),
-                    });
+                let entries = log.read(group, first, last, bytes_max).map_err(read_failure);
                 done.push(LogDone::Read { id, entries });
             }
             LogJob::Compact { snapshot, through } => {
@@ -62,19 +46,15 @@ pub fn run_log_jobs<D: Disk>(
                     Ok(()) => done.push(LogDone::Compacted { snapshot: snapshot.last }),
                     // The previous snapshot must be kept until the log refers to this one.
                     Err(AppendError::Full { .. }) => {
-                        left.push_back(LogJob::Compact { snapshot, through });
+                        postponed.jobs.push_back(LogJob::Compact { snapshot, through });
                         continue;
                     }
                     Err(error) => done.push(LogDone::Failed(error.to_string())),
                 }
                 done.push(LogDone::Room(log.room()));
-                if append_left {
-                    // There may be space for the remaining jobs now. They run before the later
-                    // ones.
-                    append_left = false;
-                    while let Some(job) = left.pop_back() {
-                        jobs.push_front(job);
-                    }
+                if postponed.has_append {
+                    // The compaction may have freed the space.
+                    postponed.retry_before(jobs);
                 }
             }
             LogJob::Claim { bytes } => done.push(match log.claim(bytes) {
@@ -92,24 +72,72 @@ pub fn run_log_jobs<D: Disk>(
                 }
             }
             LogJob::RememberPeer { peer, known } => {
-                // An earlier job for the same peer is outdated.
-                left.retain(|job| !is_about(job, peer));
+                postponed.discard_jobs_about(peer);
                 match log.remember_peer(peer, known) {
                     Ok(()) => done.push(LogDone::PeerRemembered { peer, known }),
                     Err(error) if is_full(&error) => {
-                        left.push_back(LogJob::RememberPeer { peer, known });
+                        postponed.jobs.push_back(LogJob::RememberPeer { peer, known });
                     }
                     Err(error) => done.push(LogDone::Failed(format!("the file `peers`: {error}"))),
                 }
             }
         }
     }
-    *jobs = left;
+
+    *jobs = postponed.jobs;
     !jobs.is_empty()
 }
 
-fn is_about(job: &LogJob, wanted: NodeId) -> bool {
-    matches!(job, LogJob::RememberPeer { peer, .. } if *peer == wanted)
+/// The jobs that a full disk had no space for, in their original order.
+#[derive(Default)]
+struct Postponed {
+    jobs: VecDeque<LogJob>,
+    /// Records must be written in order, so a postponed append postpones all later appends.
+    has_append: bool,
+}
+
+impl Postponed {
+    fn add_append(&mut self, ticket: Ticket, record: Record) {
+        self.jobs.push_back(LogJob::Append { ticket, record });
+        self.has_append = true;
+    }
+
+    /// Returns all jobs to the front of `queue`, whose jobs are newer.
+    fn retry_before(&mut self, queue: &mut VecDeque<LogJob>) {
+        while let Some(job) = self.jobs.pop_back() {
+            queue.push_front(job);
+        }
+        self.has_append = false;
+    }
+
+    /// A newer job for `outdated` replaces the postponed one.
+    fn discard_jobs_about(&mut self, outdated: NodeId) {
+        self.jobs
+            .retain(|job| !matches!(job, LogJob::RememberPeer { peer, .. } if *peer == outdated));
+    }
+}
+
+/// `first`, and the appends at the front of `jobs` that can share its write.
+fn take_batch(first: (Ticket, Record), jobs: &mut VecDeque<LogJob>) -> Vec<(Ticket, Record)> {
+    let mut bytes = first.1.entries.payload_bytes();
+    let mut batch = vec![first];
+    while batch.len() < RECORDS_MAX
+        && bytes < BYTES_MAX
+        && let Some(LogJob::Append { .. }) = jobs.front()
+        && let Some(LogJob::Append { ticket, record }) = jobs.pop_front()
+    {
+        bytes += record.entries.payload_bytes();
+        batch.push((ticket, record));
+    }
+    batch
+}
+
+fn read_failure(error: ReadError) -> ReadFailure {
+    match error {
+        ReadError::Compacted { .. } | ReadError::Beyond { .. } => ReadFailure::Gone,
+        ReadError::Damaged { position } => ReadFailure::Damaged(position),
+        error => ReadFailure::Io(error.to_string()),
+    }
 }
 
 /// Makes records durable, together if they fit, or else one by one. Returns the first record that
@@ -121,6 +149,7 @@ fn append<D: Disk>(
 ) -> Vec<(Ticket, Record)> {
     let (tickets, mut records): (Vec<Ticket>, Vec<Record>) = batch.into_iter().unzip();
     let Some(&last) = tickets.last() else { return Vec::new() };
+
     match log.append(&records) {
         Ok(()) => {
             let (room, wants_snapshot) = log.room_and_wants_snapshot();
@@ -140,6 +169,8 @@ fn append<D: Disk>(
             return Vec::new();
         }
     }
+
+    // The records do not fit together, but the first ones may fit alone.
     let mut batch = tickets.into_iter().zip(records);
     while let Some(one) = batch.next() {
         let mut unwritten = append(log, vec![one], done);

@@ -34,17 +34,20 @@ impl RoleState {
         // Rule SC.1: increment current_term.
         let term = server.hard_state.current_term.next();
         server.hard_state.current_term = term;
+
         // Rule SC.2: vote for self.
         server.hard_state.voted_for = Some(id);
         server.outbox.promise(term, Promise::OwnVote);
         server.outbox.write_hard_state();
+
         // Rule SC.3: reset the election timer.
         let election_deadline = server.config.draw_election_deadline(context.moment);
-        let (votes, refusals) = (BTreeSet::new(), BTreeSet::new());
-        let candidacy = Candidate { votes, refusals, election_deadline };
+        let candidacy =
+            Candidate { votes: BTreeSet::new(), refusals: BTreeSet::new(), election_deadline };
         self.change_to(context, Self::Candidate(candidacy));
         let last_log = server.log_terms.last();
         context.note(|| Note::ElectionStarted { term, last_log });
+
         // Rule SC.4: send RequestVote to all other servers, once term and log are durable. A
         // candidate that loses them in a crash could still be elected by a delayed vote, and could
         // lack a committed entry.

@@ -128,6 +128,7 @@ impl RoleState {
             successors: Vec::new(),
             resigns: false,
         };
+
         context.note(|| Note::Elected { term });
         server.append_own(1, Source::Noop);
         // Rule SL.1: upon election, send a heartbeat to each server.
@@ -179,6 +180,7 @@ impl Leader {
         if self.try_quiesce(server, context) {
             return;
         }
+
         // Rule SL.2: repeat heartbeats during idle periods to prevent election timeouts.
         let round = self.open_round();
         let has_witnesses = !server.log_terms.membership().witnesses.is_empty();
@@ -187,6 +189,7 @@ impl Leader {
             progress.heartbeats_missed =
                 progress.heartbeats_missed.saturating_add(u32::from(has_witnesses));
         }
+
         self.heartbeats.push_back((round, now));
         self.heartbeats.retain(|&(_, sent)| now.since(sent) < timeout);
         self.heartbeat_due = now.after(server.config.heartbeat_interval_us);
@@ -206,6 +209,7 @@ impl Leader {
             context.effect(Effect::Refuse { reason });
             return;
         }
+
         // Rule SL.3: if a command is received from a client, append an entry to the local log.
         // The driver responds after the entry is applied.
         let first = server.append_own(count, Source::Proposal);

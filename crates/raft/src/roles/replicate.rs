@@ -9,7 +9,7 @@ use crate::context::Context;
 use crate::effect::Effect;
 use crate::message::Message;
 use crate::note::Note;
-use crate::progress::{Flow, Permission};
+use crate::progress::{Flow, Permission, Progress};
 use crate::roles::{Leader, StepDown};
 use crate::runs::{Memberships, Runs};
 use crate::server_state::ServerState;
@@ -27,61 +27,9 @@ impl Leader {
     /// round or a new commit index. At most one of them.
     pub(crate) fn replicate(&mut self, server: &ServerState, context: &mut Context<'_>) {
         let for_witnesses = self.last_for_witnesses(server);
-        let ServerState { config, hard_state, log_terms, .. } = server;
-        let (term, leader_commit) = (hard_state.current_term, hard_state.commit_index);
-        // Rule PW.1: the leader sends entries before they are durable on its own disk.
-        let (round, last) = (self.round, log_terms.last().index);
         for (to, progress) in self.followers.iter_mut() {
-            let witness = log_terms.membership().is_witness(to);
-            let last = if witness { for_witnesses.min(last) } else { last };
-            // Rule MC.9: a learner is sent only committed entries until an entry of this term is
-            // committed. Otherwise it could be the only survivor with this term. It cannot lead, and
-            // would refuse its vote to a candidate that has its promotion from an earlier term.
-            let waits = leader_commit < self.term_start && !log_terms.membership().is_voter(to);
-            let last = if waits { leader_commit.min(last) } else { last };
-            // Rule SL.4: if the last log index is at least next_index, send the entries from
-            // next_index on.
-            let free = if last >= progress.next_index {
-                progress.bytes_free(config.inflight_bytes_max, config.inflight_messages_max)
-            } else {
-                None
-            };
-            let has_new_commit = progress.commit_sent < leader_commit && progress.next_index > last;
-            if free.is_none() && !has_new_commit && progress.round_sent >= progress.round_due {
-                continue;
-            }
-            progress.round_sent = round;
-            // An append commits only the entries that it has or follows. If the driver sends fewer
-            // entries than it may, `sent` and `unreadable` correct this.
-            if free.is_some() || progress.next_index > last {
-                progress.commit_sent = leader_commit;
-            }
-            // While a snapshot is being sent, the logs are only known to match at their start.
-            let prev_log = match progress.flow {
-                Flow::Snapshot(_) => Position::ZERO,
-                _ => log_terms
-                    .position_at(progress.next_index.previous())
-                    .expect("a follower that needs compacted entries gets a snapshot"),
-            };
-            let Some(free) = free else {
-                let (runs, memberships) = (Runs::NONE, Memberships::NONE);
-                let message =
-                    Message::Append { term, prev_log, runs, memberships, leader_commit, round };
-                context.send(to, message);
-                continue;
-            };
-            progress.permission = Permission::Valid;
-            let bytes_max = free.min(config.message_bytes_max);
-            context.effect(Effect::SendEntries {
-                to,
-                term,
-                prev: prev_log,
-                last_max: last,
-                bytes_max,
-                leader_commit,
-                round,
-                witness,
-            });
+            let last = last_to_send(server, to, self.term_start, for_witnesses);
+            send_append(server, context, to, progress, last, self.round);
         }
         self.start_snapshots(server, context);
     }
@@ -99,6 +47,7 @@ impl Leader {
             return Ok(());
         }
         let Some(progress) = self.followers.get_mut(from) else { return Ok(()) };
+
         if matches!(progress.flow, Flow::Snapshot(_)) && last >= log_terms.base().index {
             progress.probe_from(last.next());
         }
@@ -108,6 +57,7 @@ impl Leader {
         }
         progress.note_stored(last, log_terms.last().index);
         progress.stored(last);
+
         self.advance_commit_index(server, context)?;
         self.promote_learners(server, context);
         Ok(())
@@ -125,26 +75,19 @@ impl Leader {
         let log_terms = &server.log_terms;
         self.heard(from, round, context.now());
         let Some(progress) = self.followers.get_mut(from) else { return };
-        // Outdated rejections are ignored. Acknowledged entries remain acknowledged. A probe is
-        // answered only once, so a later rejection answers a message that was sent before the
-        // probe.
-        let stale = prev_log.index <= progress.match_index
-            || match progress.flow {
-                Flow::Probe { .. } => prev_log.index.next() != progress.next_index,
-                Flow::Replicate(_) => prev_log.index >= progress.next_index,
-                Flow::Snapshot(_) => true,
-            };
-        if stale {
+        if is_outdated_rejection(progress, prev_log) {
             return;
         }
+
         // Rule SL.6: if an append fails because of log inconsistency, decrement next_index and
         // retry. The hint makes it possible to skip whole terms (§5.3).
         let below = hint.index.min(prev_log.index.previous());
-        let candidate = log_terms.last_at_most(hint.term, below).index.max(progress.match_index);
         if below < log_terms.base().index && progress.match_index < log_terms.base().index {
             progress.need_snapshot(Round(0));
         } else {
-            progress.probe_from(candidate.next());
+            let may_match =
+                log_terms.last_at_most(hint.term, below).index.max(progress.match_index);
+            progress.probe_from(may_match.next());
         }
         context.note(|| Note::BackTracked { follower: from, refused: prev_log, hint });
     }
@@ -162,6 +105,7 @@ impl Leader {
         let is_valid = progress.permission == Permission::Valid;
         progress.permission = Permission::None;
         progress.commit_sent = progress.commit_sent.min(last);
+
         if !is_valid {
             return true;
         }
@@ -170,6 +114,7 @@ impl Leader {
             progress.pause();
             return true;
         }
+
         match &mut progress.flow {
             Flow::Probe { sent } => *sent = true,
             Flow::Replicate(window) => {
@@ -190,5 +135,106 @@ impl Leader {
         if is_valid {
             progress.pause();
         }
+    }
+}
+
+/// The last entry that the member `to` may be sent.
+fn last_to_send(
+    server: &ServerState,
+    to: NodeId,
+    term_start: Index,
+    for_witnesses: Index,
+) -> Index {
+    let membership = server.log_terms.membership();
+    let commit_index = server.hard_state.commit_index;
+
+    // Rule PW.1: the leader sends entries before they are durable on its own disk.
+    let mut last = server.log_terms.last().index;
+    if membership.is_witness(to) {
+        last = last.min(for_witnesses);
+    }
+
+    // Rule MC.9: a learner is sent only committed entries until an entry of this term is
+    // committed. Otherwise it could be the only survivor with this term. It cannot lead, and
+    // would refuse its vote to a candidate that has its promotion from an earlier term.
+    if commit_index < term_start && !membership.is_voter(to) {
+        last = last.min(commit_index);
+    }
+    last
+}
+
+/// Sends a follower the entries up to `last` that its window has room for. Otherwise sends an empty append, if the
+/// follower lacks the commit index or must answer `round`.
+fn send_append(
+    server: &ServerState,
+    context: &mut Context<'_>,
+    to: NodeId,
+    progress: &mut Progress,
+    last: Index,
+    round: Round,
+) {
+    let ServerState { config, hard_state, log_terms, .. } = server;
+    let term = hard_state.current_term;
+    let leader_commit = hard_state.commit_index;
+
+    // Rule SL.4: if the last log index is at least next_index, send the entries from
+    // next_index on.
+    let lacks_entries = last >= progress.next_index;
+    let window_bytes = if lacks_entries {
+        progress.bytes_free(config.inflight_bytes_max, config.inflight_messages_max)
+    } else {
+        None
+    };
+    let lacks_only_commit = !lacks_entries && progress.commit_sent < leader_commit;
+    let lacks_round = progress.round_sent < progress.round_due;
+    if window_bytes.is_none() && !lacks_only_commit && !lacks_round {
+        return;
+    }
+
+    progress.round_sent = round;
+    // An append commits only the entries that it has or follows. If the driver sends fewer
+    // entries than it may, `sent` and `unreadable` correct this.
+    if window_bytes.is_some() || !lacks_entries {
+        progress.commit_sent = leader_commit;
+    }
+
+    // While a snapshot is being sent, the logs are only known to match at their start.
+    let prev_log = match progress.flow {
+        Flow::Snapshot(_) => Position::ZERO,
+        _ => log_terms
+            .position_at(progress.next_index.previous())
+            .expect("a follower that needs compacted entries gets a snapshot"),
+    };
+    if let Some(window_bytes) = window_bytes {
+        progress.permission = Permission::Valid;
+        context.effect(Effect::SendEntries {
+            to,
+            term,
+            prev: prev_log,
+            last_max: last,
+            bytes_max: window_bytes.min(config.message_bytes_max),
+            leader_commit,
+            round,
+            witness: log_terms.membership().is_witness(to),
+        });
+    } else {
+        let (runs, memberships) = (Runs::NONE, Memberships::NONE);
+        context
+            .send(to, Message::Append { term, prev_log, runs, memberships, leader_commit, round });
+    }
+}
+
+/// Whether the rejection of `prev_log` answers an append that the leader has already given up.
+fn is_outdated_rejection(progress: &Progress, prev_log: Position) -> bool {
+    // Acknowledged entries remain acknowledged.
+    if prev_log.index <= progress.match_index {
+        return true;
+    }
+
+    match progress.flow {
+        // A probe is answered only once, so any other rejection answers an earlier append.
+        Flow::Probe { .. } => prev_log.index.next() != progress.next_index,
+        Flow::Replicate(_) => prev_log.index >= progress.next_index,
+        Flow::Snapshot(_) => true,
     }
 }

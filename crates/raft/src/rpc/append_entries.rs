@@ -43,6 +43,7 @@ impl Raft {
         let Self { server, role } = self;
         let AppendEntries { term, prev_log, runs, leader_commit, round, .. } = *request;
         let current_term = server.hard_state.current_term;
+
         // Rule AE.1: reply false if term < current_term.
         if term < current_term {
             context.note(|| Note::StaleLeader { from: leader, theirs: term, mine: current_term });
@@ -50,6 +51,7 @@ impl Raft {
             return;
         }
         let Some(follower) = role.follow(server, context, leader) else { return };
+
         // Rule AE.2: reply false if the log does not contain an entry at prev_log's index whose
         // term matches prev_log's term. (Entries that a snapshot covers are committed, so every
         // leader has the same ones.)
@@ -60,9 +62,11 @@ impl Raft {
             server.reject_append(context, leader, round, prev_log, hint);
             return;
         }
+
         if let Some(first_missing) = server.log_terms.first_missing(runs) {
             server.store(context, leader, request, first_missing);
         }
+
         // Rule AE.5: if leader_commit > commit_index, set commit_index to the minimum of
         // leader_commit and the index of the last new entry. Later entries of this log may differ
         // from the leader's.
@@ -71,6 +75,7 @@ impl Raft {
             let commit_index = leader_commit.min(last_new);
             server.commit_through(context, commit_index.max(server.hard_state.commit_index));
         }
+
         follower.acknowledge(server, context, leader, request, last_new);
     }
 }
@@ -86,6 +91,7 @@ impl ServerState {
         first_missing: Index,
     ) {
         let in_force = self.log_terms.membership_index();
+
         // Rule AE.3: if an existing entry conflicts with a new one (same index but different
         // terms), delete the existing entry and all that follow it. Without a conflict, nothing is
         // deleted: an append that arrives late must not remove the entries of a newer one.
@@ -96,6 +102,7 @@ impl ServerState {
             self.log_terms.truncate_from(first_missing);
             self.outbox.write_truncation(first_missing);
         }
+
         // Rule AE.4: append any new entries not already in the log.
         for run in runs_from(request.runs, first_missing) {
             self.log_terms.append(run);
@@ -105,6 +112,7 @@ impl ServerState {
             self.log_terms.append_membership(entry.clone());
             self.outbox.write_membership(entry.clone());
         }
+
         // The newest membership in the log is in effect, committed or not. A truncated one is
         // not any more (§6).
         if self.log_terms.membership_index() > in_force || in_force >= first_missing {

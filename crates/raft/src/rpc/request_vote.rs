@@ -34,6 +34,7 @@ impl Raft {
         let server = &self.server;
         let RequestVote { term, last_log } = *request;
         let current_term = server.hard_state.current_term;
+
         // Rule RV.1: reply false if term < current_term.
         if term < current_term {
             server.refuse_vote(context, candidate, VoteRefusal::StaleTerm { theirs: term });
@@ -43,19 +44,19 @@ impl Raft {
             server.refuse_vote(context, candidate, VoteRefusal::DiskReplaced);
             return;
         }
+
         // Rule RV.2: if voted_for is empty or the candidate, and the candidate's log is at least as
         // up-to-date as the receiver's log, grant the vote (§5.4.1).
-        let free = server.hard_state.voted_for.is_none_or(|voted_for| voted_for == candidate);
-        let up_to_date = last_log >= server.log_terms.last();
-        match server.hard_state.voted_for {
-            Some(voted_for) if !free => {
-                server.refuse_vote(context, candidate, VoteRefusal::VoteTaken { by: voted_for });
-            }
-            _ if !up_to_date => {
-                let (mine, theirs) = (server.log_terms.last(), last_log);
-                server.refuse_vote(context, candidate, VoteRefusal::LogBehind { mine, theirs });
-            }
-            _ => self.grant_vote(context, candidate),
+        let own_last_log = server.log_terms.last();
+        if let Some(voted_for) = server.hard_state.voted_for
+            && voted_for != candidate
+        {
+            server.refuse_vote(context, candidate, VoteRefusal::VoteTaken { by: voted_for });
+        } else if last_log < own_last_log {
+            let refusal = VoteRefusal::LogBehind { mine: own_last_log, theirs: last_log };
+            server.refuse_vote(context, candidate, refusal);
+        } else {
+            self.grant_vote(context, candidate);
         }
     }
 
@@ -69,6 +70,7 @@ impl Raft {
             server.hard_state.voted_for = Some(candidate);
             server.outbox.write_hard_state();
         }
+
         // A member that grants a vote waits a whole election timeout for the result.
         let election_deadline = server.config.draw_election_deadline(context.moment);
         if let RoleState::Follower(follower) = role {
@@ -77,6 +79,7 @@ impl Raft {
             let follower = Follower::without_leader(election_deadline);
             role.change_to(context, RoleState::Follower(follower));
         }
+
         let message = Message::VoteReply { term, vote_granted: true };
         server.outbox.promise(term, Promise::Message { to: candidate, message });
     }

@@ -7,6 +7,7 @@ use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, Check, ensure};
 use crate::report::{HostSituation, Situation};
 use driftless_node::codec::frame::HelloRefusal;
+use driftless_node::internal::check_invariants;
 use driftless_node::log::Record;
 use driftless_node::raft::{Membership, NodeId, Position, Raft, Role, Term, Ticket};
 use driftless_node::{LogDone, LogJob, Report, StartMode};
@@ -36,6 +37,10 @@ impl Cluster<'_> {
             self.check_hosted_step(replica)
         };
         let elected = self.enforce(check, false)?;
+        if let Some(node) = self.node(replica) {
+            check_invariants(node);
+        }
+
         if std::mem::take(&mut self.checker(replica.group).truncated_memberships) > 0 {
             self.count(Situation::MembershipTruncated);
         }

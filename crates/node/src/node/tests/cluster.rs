@@ -200,6 +200,7 @@ impl Cluster {
         if let Some(node) = self.members.get_mut(&id).and_then(|member| member.node.as_mut()) {
             node.set_wall_clock(std::time::Duration::from_micros(moment.now.0));
             node.flush(moment, &mut actions);
+            crate::internal::check_invariants(node);
         }
         self.carry_out(id, actions);
     }
@@ -223,6 +224,7 @@ impl Cluster {
             node.handle(moment, event, &mut actions);
             node.set_wall_clock(std::time::Duration::from_micros(moment.now.0));
             node.flush(moment, &mut actions);
+            crate::internal::check_invariants(node);
             self.carry_out(id, actions);
         }
     }

@@ -1,0 +1,156 @@
+//! Saving and loading snapshots. The node's part of Figure 13 is in `sending.rs` and `receiving.rs`, and
+//! `compaction.rs` removes the entries that a snapshot covers.
+
+mod compaction;
+mod receiving;
+mod sending;
+
+use crate::apply::applied_members::AppliedMembers;
+use crate::apply::sessions::Sessions;
+use crate::apply::sidecar;
+use crate::node::Node;
+use crate::port::{Action, Report, SnapshotDone, SnapshotJob, StopReason};
+use bytes::Bytes;
+use driftless_log::SnapshotMeta;
+use driftless_raft::{Index, Moment, Position};
+
+impl Node {
+    /// Takes a snapshot as soon as possible, unless the newest one covers all applied entries.
+    /// Returns the last of them. [`Status::snapshot`](crate::Status) shows when it is covered.
+    pub fn demand_snapshot(&mut self, actions: &mut Vec<Action>) -> Index {
+        let least = self.applier.applied().index;
+        if !self.lifecycle.has_stopped() {
+            self.snapshots.demand(least);
+            self.advance_state_machine(actions);
+        }
+        least
+    }
+
+    pub(super) fn snapshot_done(
+        &mut self,
+        moment: Moment,
+        done: SnapshotDone,
+        actions: &mut Vec<Action>,
+    ) {
+        match done {
+            SnapshotDone::Saved { result } => {
+                self.saved(moment, result, actions);
+                self.begin_waiting_transfers(moment, actions);
+                self.request_refused_chunk(actions);
+                if self.snapshots.is_demanded() {
+                    self.advance_state_machine(actions);
+                }
+            }
+            SnapshotDone::Loaded { result } => self.loaded(moment, result, actions),
+            SnapshotDone::Chunk { to, result } => self.chunk_read(moment, to, result, actions),
+            SnapshotDone::Written { meta, received, done } => {
+                self.chunk_written(moment, &meta, received, done, actions);
+            }
+            SnapshotDone::WriteFailed { error, .. } => {
+                // The sender gets no answer, and the leader tries again.
+                self.snapshots.end_writing();
+                actions.push(Action::Report(Report::SnapshotFailed(error)));
+                self.request_refused_chunk(actions);
+            }
+        }
+    }
+
+    /// Saving a snapshot is done. If it is durable, the log can be compacted.
+    fn saved(
+        &mut self,
+        moment: Moment,
+        result: Result<SnapshotMeta, String>,
+        actions: &mut Vec<Action>,
+    ) {
+        let meta = match result {
+            Ok(meta) => meta,
+            Err(why) => {
+                self.snapshots.failed(moment.now, &self.options, self.storage.space.is_low());
+                actions.push(Action::Report(Report::SnapshotFailed(why)));
+                return;
+            }
+        };
+
+        let frees_space = self.snapshots.saved_for_space(moment.now, self.storage.space.is_low());
+        let previous = self.snapshots.newest().map_or(Index(0), |newest| newest.last.index);
+        let last = meta.last;
+        if previous > last.index {
+            return; // A newer snapshot from a leader was installed meanwhile.
+        }
+
+        actions.push(Action::Report(Report::SnapshotSaved { last }));
+        self.snapshots.set_newest(meta);
+        self.compact_after_snapshot(moment, previous, last.index, frees_space, actions);
+    }
+
+    /// A snapshot has replaced the log of a witness, which has nothing to load.
+    pub(super) fn witness_restored(&mut self, meta: SnapshotMeta, actions: &mut Vec<Action>) {
+        self.applier.restored_as_witness(&meta);
+        self.storage.payloads.mark_applied(meta.last.index);
+        self.snapshots.set_newest(meta);
+        self.members_changed(actions);
+    }
+
+    /// Loading a snapshot into the state machine is done.
+    fn loaded(
+        &mut self,
+        moment: Moment,
+        result: Result<Option<Bytes>, String>,
+        actions: &mut Vec<Action>,
+    ) {
+        let Some(meta) = self.snapshots.end_loading() else { return };
+        if result == Ok(None) && self.may_be_witness() {
+            // A data member has the snapshot on disk before its log refers to it. So this member
+            // received the snapshot as a witness, and the process stopped before the log said
+            // that it is one.
+            self.lifecycle.joins_as_witness = true;
+            self.witness_restored(meta, actions);
+            self.advance_state_machine(actions);
+            return;
+        }
+
+        let (sessions, members) = match result.and_then(decode_sidecar) {
+            Ok(own) => own,
+            Err(why) => {
+                let is_replaceable = self.begin_snapshot_repair(moment, meta.last.index);
+                actions.push(if is_replaceable {
+                    Action::Report(Report::SnapshotLost(why))
+                } else {
+                    Action::Stop(StopReason::SnapshotUnusable(why))
+                });
+                return;
+            }
+        };
+
+        let last = meta.last;
+        self.applier.restored(last, sessions, members);
+        self.storage.payloads.mark_applied(last.index);
+        if !self.snapshots.covers(last.index) {
+            self.snapshots.set_newest(meta);
+        }
+        actions.push(Action::Report(Report::SnapshotInstalled { last }));
+        // The log may not refer to an adopted snapshot yet. Its compaction removes the older ones.
+        if self.snapshots.is_restored(last) {
+            remove_older_snapshots(last, actions);
+        }
+
+        self.on_snapshot_replaced(actions);
+        self.members_changed(actions);
+        self.answer_from_sessions(actions);
+        self.serve_reads(actions);
+        self.advance_state_machine(actions);
+    }
+}
+
+/// The node's own part of a snapshot that the state machine has loaded.
+fn decode_sidecar(bytes: Option<Bytes>) -> Result<(Sessions, AppliedMembers), String> {
+    let bytes = bytes.ok_or("there is no such snapshot")?;
+    let decoded = sidecar::decode(&bytes).map_err(|error| format!("bad sidecar: {error}"))?;
+    decoded.ok_or_else(|| "its sidecar is empty".to_owned())
+}
+
+/// The log durably refers to the snapshot at `keep`, so older ones can be removed. (There may
+/// already be a newer one that the log does not refer to yet.)
+pub(super) fn remove_older_snapshots(keep: Position, actions: &mut Vec<Action>) {
+    actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep }));
+}
