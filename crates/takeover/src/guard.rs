@@ -43,12 +43,17 @@ thread_local!(pub(crate) static REMOVED: std::cell::Cell<Option<Guard>> = const 
 
 impl Guard {
     /// Returns `condition`, unless a test has removed this guard.
-    #[cfg_attr(not(test), expect(clippy::unused_self, reason = "only tests remove guards"))]
     pub(crate) fn check(self, condition: bool) -> bool {
+        condition || self.is_removed()
+    }
+
+    /// Whether a test has removed this guard. Always false in the server.
+    #[cfg_attr(not(test), expect(clippy::unused_self, reason = "only tests remove guards"))]
+    pub(crate) fn is_removed(self) -> bool {
         #[cfg(test)]
         if REMOVED.get() == Some(self) {
             return true;
         }
-        condition
+        false
     }
 }

@@ -3,6 +3,9 @@
 
 use crate::history::Comparison;
 use crate::view::{Peer, Report, Stage, View, is_majority};
+use Relation::{
+    Etcd, Migrated, NotHeard, OtherHistory, OtherLog, Silent, UnknownHistory, Unreachable,
+};
 
 /// The relation of another member to a waiting member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,9 +51,9 @@ impl View {
     /// The relation of the member `id` to this member.
     pub fn relation(&self, id: u64) -> Relation {
         let (comparison, can_join) = match self.peers.get(&id) {
-            None | Some(Peer::Silent) => return Relation::Silent,
-            Some(Peer::Etcd) => return Relation::Etcd,
-            Some(_) if !self.reached.contains(&id) => return Relation::Unreachable,
+            None | Some(Peer::Silent) => return Silent,
+            Some(Peer::Etcd) => return Etcd,
+            Some(_) if !self.reached.contains(&id) => return Unreachable,
             Some(Peer::Waiting(report)) => (self.history.compare(&report.history), true),
             Some(Peer::Running { offer: None, .. }) => (Comparison::Same, false),
             Some(Peer::Running { offer: Some(offer), .. }) => {
@@ -62,68 +65,115 @@ impl View {
                 (comparison, offer.last_term == 0 || self.own.may_join(offer))
             }
         };
+
         match comparison {
-            Comparison::Different => Relation::OtherHistory,
-            _ if !can_join => Relation::OtherLog,
-            Comparison::Unknown => Relation::UnknownHistory,
-            Comparison::Same if !self.reached_by.contains(&id) => Relation::NotHeard,
-            Comparison::Same => Relation::Migrated,
+            Comparison::Different => OtherHistory,
+            _ if !can_join => OtherLog,
+            Comparison::Unknown => UnknownHistory,
+            Comparison::Same if !self.reached_by.contains(&id) => NotHeard,
+            Comparison::Same => Migrated,
         }
     }
 
     /// The action that the operator must take if the member cannot take a step.
     pub fn remedy(&self) -> Remedy {
-        use Relation::{Migrated, NotHeard, OtherHistory, OtherLog, UnknownHistory, Unreachable};
-        let has = |id, relations: &[Relation]| relations.contains(&self.relation(id));
-        let any = |relations| self.peers.keys().any(|id| has(*id, relations));
-        let runs = |id| matches!(self.peers.get(&id), Some(Peer::Running { .. }));
-        let outdated =
-            self.peers.keys().find(|id| runs(**id) && has(**id, &[OtherLog, UnknownHistory]));
-        let takes_part = |id| id == self.id || has(id, &[Migrated, UnknownHistory]);
-        let waiting = || self.reports().filter(|(id, _)| takes_part(*id));
-        // Such a promise can keep every log of etcd from being elected.
-        let has_promised_more =
-            |(_, it): (u64, &Report)| it.log < it.promise.last || it.promise.needs_all_voters;
-        let can_roll_back = |id| waiting().any(|(other, it)| other == id && it.can_roll_back);
-        let best = waiting().max_by_key(|(id, it)| (it.promise.last, *id));
-        // A voter whose removal is not committed cannot lead, and votes for no shorter log.
-        let best_candidate =
-            waiting().filter(|(id, it)| it.may_lead(*id)).map(|(_, it)| it.log).max();
-        let outranks_candidates = |(id, it): (u64, &Report)| {
-            it.voters.iter().any(|voters| voters.contains(&id)) && Some(it.log) > best_candidate
-        };
-        // A majority is migrated, and an election cannot end.
-        let is_stuck = self.own.is_majority(takes_part)
-            && !any(&[Relation::Etcd])
-            && !self.is_busy()
-            && (any(&[UnknownHistory])
-                || waiting().any(has_promised_more)
-                || waiting().any(outranks_candidates));
-        // This member may have missed changes of members.
-        let runs_apart = |id| runs(id) && has(id, &[OtherHistory, UnknownHistory, OtherLog]);
-        let is_left_out = self.own.is_majority(runs_apart)
-            || self.peers.values().any(|peer| {
-                peer.voters().contains(&self.id) && is_majority(peer.voters(), runs_apart)
-            });
         if let Some(id) = self.removed_by() {
-            Remedy::RemovedBy(id)
-        } else if !self.has_whole_history {
+            return Remedy::RemovedBy(id);
+        }
+        if !self.has_whole_history {
+            return Remedy::Migrate;
+        }
+
+        // A broken path hides the state of a member, so it is repaired before any remedy that changes data.
+        if self.has_peer(&[Unreachable, NotHeard]) {
+            return Remedy::Connect;
+        }
+
+        // Other members already run a node.
+        if self.is_left_out() {
+            return Remedy::Replace;
+        }
+        if let Some(&id) =
+            self.peers.keys().find(|id| self.runs_node(**id, &[OtherLog, UnknownHistory]))
+        {
+            return Remedy::Restart(id);
+        }
+
+        // Forcing can lose writes, so it comes last.
+        if !self.is_election_stuck() {
             Remedy::Migrate
-        } else if any(&[Unreachable, NotHeard]) {
-            Remedy::Connect
-        } else if is_left_out {
-            Remedy::Replace
-        } else if let Some(id) = outdated {
-            Remedy::Restart(*id)
-        } else if !is_stuck {
-            Remedy::Migrate
-        } else if self.own.is_majority(can_roll_back) {
+        } else if self.majority_can_roll_back() {
             Remedy::CatchUp
-        } else if any(&[Relation::Silent, OtherHistory]) {
+        } else if self.has_peer(&[Silent, OtherHistory]) {
+            let best = self.participants().max_by_key(|(id, report)| (report.promise.last, *id));
             Remedy::Force(best.map_or(self.id, |(id, _)| id))
         } else {
             Remedy::Migrate
         }
+    }
+
+    /// Whether a majority runs nodes that this member cannot join. This member may have missed changes of members,
+    /// so the voters that those nodes know count too.
+    fn is_left_out(&self) -> bool {
+        let runs_apart = |id| self.runs_node(id, &[OtherHistory, UnknownHistory, OtherLog]);
+        self.own.is_majority(runs_apart)
+            || self.peers.values().any(|peer| {
+                peer.voters().contains(&self.id) && is_majority(peer.voters(), runs_apart)
+            })
+    }
+
+    /// Whether a majority is migrated, and its election cannot end.
+    fn is_election_stuck(&self) -> bool {
+        let is_migrated = self.own.is_majority(|id| self.takes_part(id));
+        if !is_migrated || self.has_peer(&[Etcd]) || self.is_busy() {
+            return false;
+        }
+
+        self.has_peer(&[UnknownHistory])
+            || self.has_promise_beyond_etcd()
+            || self.has_voter_ahead_of_candidates()
+    }
+
+    /// Such a promise can keep every log of etcd from being elected.
+    fn has_promise_beyond_etcd(&self) -> bool {
+        self.participants()
+            .any(|(_, report)| report.log < report.promise.last || report.promise.needs_all_voters)
+    }
+
+    /// A voter whose removal is not committed cannot lead, and votes for no shorter log.
+    fn has_voter_ahead_of_candidates(&self) -> bool {
+        let candidates = self.participants().filter(|(id, report)| report.may_lead(*id));
+        let best_log = candidates.map(|(_, report)| report.log).max();
+        self.participants().any(|(id, report)| {
+            let is_voter = report.voters.iter().any(|voters| voters.contains(&id));
+            is_voter && Some(report.log) > best_log
+        })
+    }
+
+    fn majority_can_roll_back(&self) -> bool {
+        self.own.is_majority(|voter| {
+            self.participants().any(|(id, report)| id == voter && report.can_roll_back)
+        })
+    }
+
+    /// The waiting members that take part in the takeover, with this member.
+    fn participants(&self) -> impl Iterator<Item = (u64, &Report)> {
+        self.reports().filter(|(id, _)| self.takes_part(*id))
+    }
+
+    fn takes_part(&self, id: u64) -> bool {
+        id == self.id || matches!(self.relation(id), Migrated | UnknownHistory)
+    }
+
+    /// Whether any other member has one of these relations.
+    fn has_peer(&self, relations: &[Relation]) -> bool {
+        self.peers.keys().any(|id| relations.contains(&self.relation(*id)))
+    }
+
+    /// Whether the member `id` runs a node, and has one of these relations.
+    fn runs_node(&self, id: u64, relations: &[Relation]) -> bool {
+        matches!(self.peers.get(&id), Some(Peer::Running { .. }))
+            && relations.contains(&self.relation(id))
     }
 
     /// Whether a majority runs etcd, according to the best log that is known.
@@ -133,7 +183,7 @@ impl View {
 
     /// Whether clients are served only after a further member of etcd is migrated.
     pub fn needs_next_migration(&self) -> bool {
-        let is_migrated = |id| id == self.id || self.relation(id) == Relation::Migrated;
+        let is_migrated = |id| id == self.id || self.relation(id) == Migrated;
         self.peers.values().any(|peer| *peer == Peer::Etcd)
             && !self.etcd_has_majority()
             && !self.is_busy()
