@@ -5,12 +5,14 @@ mod auto_compaction;
 mod background;
 mod client_threads;
 mod etcd;
+mod first_duties;
 mod handover;
 mod ignored;
 mod listen;
 mod moved;
 mod node;
 mod peer_pages;
+mod ports;
 pub(crate) mod preflight;
 mod publish;
 mod start;
@@ -20,27 +22,22 @@ mod tls;
 
 use crate::config::MemberConfig;
 use crate::discovery::discover;
-use crate::edge::{ConnectionLimits, HttpAccess, serve_connections_on};
 use crate::error::ServeError;
 use crate::metrics::{AccessLog, Metrics};
-use crate::origin::{Origin, origin};
-use crate::service::{ETCD_VERSION, Limits, Services};
-use announce::{log_leader_changes, log_peer_addresses};
+use crate::origin::origin;
+use crate::service::{Limits, Services};
+use announce::{log_leader_changes, log_peer_addresses, log_start};
 use client_threads::ClientThreads;
-use driftless::{
-    Binder, Builder, ClusterId, NodeFailure, NodeId, NodeOptions, StopReason, Version,
-};
+use driftless::{Binder, ClusterId, NodeFailure, NodeId, StopReason, Version};
 use driftless_kv::Store;
 use driftless_member::data_dir::{DataDir, EtcdDir};
 use driftless_member::value_file::Evictor;
+use first_duties::FirstDuties;
 use handover::hand_over;
-use ignored::ignored_options;
-use listen::{connections_possible, listen};
-use moved::publish_new_address;
-use node::{node_options, start_node};
-use peer_pages::{PeerPages, Sources};
-use publish::{attributes, publish};
-use start::{wait_for_state, wait_until_alone};
+use node::start_node;
+use peer_pages::PeerPages;
+use ports::Ports;
+use start::report_readiness;
 use std::future::Future;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -48,8 +45,7 @@ use std::time::Duration;
 use supervisor::Supervisor;
 use tls::MemberTls;
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::{Semaphore, watch};
-use tokio::task::JoinSet;
+use tokio::sync::oneshot;
 
 /// The timeout of a request without a deadline, as in etcd. Two election timeouts are added.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -116,186 +112,84 @@ async fn serve_once(
         Some(_) => config.clone(),
         None => discover(config, &DataDir::open(&config.data_dir).map_err(unusable)?).await?,
     };
+
+    // Whatever can fail comes before a takeover locks etcd out.
     let tls = MemberTls::load(&config)?;
     let auth = config.auth.load().map_err(ServeError::Config)?;
     let mut binder = Binder::default().reuse_port(config.reuse_port);
     let client_threads = ClientThreads::start(config.client_threads).map_err(ServeError::System)?;
-    let first_runtime = client_threads.first();
-    let (clients, operators) = {
-        let _entered = first_runtime.enter();
-        let clients_tls = tls.clients.as_ref();
-        (
-            listen("listen-client-urls", &config.listen_client_urls, clients_tls, &mut binder)?,
-            listen("listen-metrics-urls", &config.listen_metrics_urls, clients_tls, &mut binder)?,
-        )
-    };
-    // Whatever can fail comes before a takeover locks etcd out.
-    let access_log = config.access_log.as_deref().map(|path| {
-        let failed = |error| ServeError::AccessLog { path: path.to_owned(), error };
-        AccessLog::open(path).map_err(failed)
-    });
-    let access_log = access_log.transpose()?;
+    let runtime = client_threads.first();
+    let ports = Ports::bind(&config, &tls, &mut binder, runtime)?;
+    let access_log = open_access_log(&config)?;
+
     let mut taken_over = None;
     if let Some(directory) = directory_of_etcd {
-        let ports = (&clients[..], &operators[..]);
+        let ports = (&ports.clients[..], &ports.operators[..]);
         tokio::select! {
             taken = etcd::take_over(&config, directory, &tls.peers, ports, supervisor) => taken_over = Some(taken?),
             () = &mut stopped => return Ok(ControlFlow::Break(())),
         }
     }
+
     let data_dir = DataDir::open(&config.data_dir).map_err(unusable)?;
     let mut origin = origin(&config, &data_dir, &tls.peers).await?;
     if let Some(taken_over) = &taken_over {
         etcd::add_members(&mut origin, taken_over);
     }
-    let Origin { identity, start_mode, is_witness, addresses, unassigned } = origin;
-    // A member with data keeps its name if it has no `--name`.
-    let name = if start_mode.is_none() { "" } else { &config.name };
-    log::info!(
-        "driftless {} (etcd API {ETCD_VERSION}): this is {name}{}member {:x} of cluster {:x}, with \
-         its data in {}",
-        env!("CARGO_PKG_VERSION"),
-        if name.is_empty() { "" } else { ", " },
-        identity.member_id,
-        identity.cluster_id,
-        config.data_dir.display()
-    );
-    if let Some(ppm) = config.read_lease_drift_ppm {
-        log::info!(
-            "reads by lease are enabled: they may return old values if the clock of a member \
-             drifts by more than {ppm} millionths"
-        );
-    }
-    let (cluster_id, node_id) = (ClusterId(identity.cluster_id), NodeId(identity.member_id));
-    let options = NodeOptions { witness: is_witness, ..node_options(&config, node_id) };
-    data_dir.claim().map_err(unusable)?;
-    if start_mode.is_some() {
-        data_dir.forget_origin().map_err(ServeError::System)?;
-    }
-    storage::prepare_log(&config, &data_dir)?;
-    let (mut store, files) = (Store::new(), data_dir.files());
+    let identity = origin.identity.clone();
+    let had_data = origin.start_mode.is_none();
+    log_start(&config, &origin);
+    storage::prepare(&config, &data_dir, had_data)?;
+
+    let mut store = Store::new();
     let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender));
     let metrics = Arc::new(metrics.warning_after(config.slow_request));
     metrics.count_slow_applies(&mut store, config.slow_apply);
-    let evictor = config.value_cache_bytes.map(|bytes| Evictor::start(&store, &files, bytes));
+    let evictor =
+        config.value_cache_bytes.map(|bytes| Evictor::start(&store, &data_dir.files(), bytes));
     let _evictor = evictor.transpose().map_err(ServeError::System)?;
-    let builder =
-        Builder::new(node_id, cluster_id, files, store).tls(tls.peers.clone()).options(options);
-    // A member whose takeover has ended can serve without its record.
-    let record = data_dir.record().inspect_err(|error| log::warn!("{error}")).unwrap_or_default();
-    let peer_pages = PeerPages::new(identity.cluster_id, record);
-    let builder = peer_pages.serve_on(builder);
-    let builder = builder.unassigned_addresses(unassigned);
-    let node = start_node(&config, builder, start_mode, addresses).map_err(ServeError::Start)?;
+
+    // The takeover keeps its lock on the directory until the node has its own.
+    let peer_pages = PeerPages::new(identity.cluster_id, &data_dir);
+    let node = start_node(&config, &data_dir, origin, store, &tls.peers, &peer_pages)
+        .map_err(ServeError::Start)?;
     let first_snapshot = taken_over.map(|it| (it.first_index, it.creation_time));
-    // A member also starts on a full disk.
-    let _ = data_dir.set_quota(config.quota_backend_bytes.map_or(-1, u64::cast_signed));
-    if let Err(error) = data_dir.record_log(config.wal_dir.as_deref()) {
-        log::warn!("cannot record the place of the log: {error}");
-    }
-    let runtimes = client_threads.runtimes();
+    storage::record_options(&config, &data_dir);
     log_peer_addresses(&node.handle());
-    let attributes = attributes(&config, identity.member_id);
+
+    let first_duties = FirstDuties {
+        config: config.clone(),
+        data_dir: data_dir.clone(),
+        peer_tls: tls.peers.clone(),
+        cluster_id: ClusterId(identity.cluster_id),
+        node_id: NodeId(identity.member_id),
+        had_data,
+    };
     let services = {
         // The task that distributes watch events runs on this runtime.
-        let _entered = first_runtime.enter();
-        let limits = Limits { auth, ..limits(&config) };
-        Services::new(node.handle(), identity, limits, metrics)
+        let _entered = runtime.enter();
+        Services::new(node.handle(), identity, Limits { auth, ..limits(&config) }, metrics)
     };
-    let (listed, handle, members) = (services.clone(), node.handle(), node.handle());
-    peer_pages.set_sources(Sources {
-        members: Box::new(move || listed.member().members()),
-        last_term: Box::new(move || handle.status().last.term.0),
-        removed: Box::new(move || members.members().removed.iter().map(|id| id.0).collect()),
-    });
+    peer_pages.read_from(&services);
     // Other members forward questions to the services of the leader.
     services.backend().answer_requests(services.leader_request_handler());
+
+    // Clients can connect at once, but their calls wait until the member has its state.
     services.set_has_state(false);
-    let (stop, stopping) = watch::channel(false);
-    let mut listeners = JoinSet::new();
-    let limits = connection_limits(&config);
-    let slots = Arc::new(Semaphore::new(limits.connections_max));
-    // Health checks and metrics must work even if clients use all connections.
-    let operator_slots = Arc::new(Semaphore::new(64));
-    for (ports, slots, operator_only) in
-        [(clients, slots, false), (operators, operator_slots, true)]
-    {
-        for port in ports {
-            let limits = ConnectionLimits { operator_only, ..limits.clone() };
-            let (services, slots) = (services.clone(), Arc::clone(&slots));
-            let (stopping, runtimes) = (stopping.clone(), runtimes.clone());
-            let connections =
-                serve_connections_on(runtimes, port, services, limits, slots, stopping);
-            listeners.spawn_on(connections, first_runtime);
-        }
-    }
-    for url in &config.listen_client_urls {
-        log::info!("serving clients on {url}");
-    }
-    let (serves, serving) = tokio::sync::oneshot::channel();
-    let restored = first_runtime.spawn({
-        let (services, config, data_dir) = (services.clone(), config.clone(), data_dir.clone());
-        let peer_tls = tls.peers.clone();
-        async move {
-            wait_for_state(services.backend(), config.corruption_check.before_serving).await;
-            services.set_has_state(true);
-            let _ = serves.send(());
-            etcd::keep_files(&config, &data_dir);
-            let options = async {
-                if start_mode.is_none()
-                    && !publish_new_address(
-                        services.backend(),
-                        &config,
-                        cluster_id,
-                        node_id,
-                        &peer_tls,
-                    )
-                    .await
-                    && let Some(ignored) =
-                        ignored_options(&config, node_id.0, &services.member().members())
-                {
-                    log::info!("{ignored}");
-                }
-            };
-            let used = storage::mark_as_used(services.backend(), &data_dir);
-            tokio::join!(
-                used,
-                options,
-                services.tidy(),
-                publish(services.backend().clone(), attributes)
-            );
-        }
-    });
-    let handle = node.handle();
-    let starting = tokio::spawn({
-        let supervisor = supervisor.clone();
-        async move {
-            tokio::select! {
-                _ = serving => {}
-                () = wait_until_alone(&handle, &supervisor) => {}
-            }
-            supervisor.ready();
-        }
-    });
-    let leader_log = first_runtime.spawn(log_leader_changes(services.clone()));
-    let background = background::spawn(&services, &config, &tls, first_runtime);
+    let listeners = ports.serve(&config, &services, &client_threads);
+    let (serves, serving) = oneshot::channel();
+    let first_duties = runtime.spawn(first_duties.run(services.clone(), serves));
+    let starting = tokio::spawn(report_readiness(node.handle(), supervisor.clone(), serving));
+    let leader_log = runtime.spawn(log_leader_changes(services.clone()));
+    let background = background::spawn(&services, &config, &tls, runtime);
 
     let result = tokio::select! {
         () = stopped => Ok(ControlFlow::Break(())),
         () = etcd::stalls(services.backend(), &config, first_snapshot) => Ok(ControlFlow::Continue(())),
-        ended = node.wait() => match ended {
-            // As in etcd, removal is not a failure.
-            Err(NodeFailure::Stopped(StopReason::Removed)) => {
-                log::warn!(
-                    "this member was removed from the cluster and stops; its data directory {} is \
-                     no longer needed",
-                    config.data_dir.display()
-                );
-                Ok(ControlFlow::Break(()))
-            }
-            ended => ended.map(ControlFlow::Break).map_err(ServeError::Node),
-        },
+        ended = node.wait() => judge_end(&config, ended).map(ControlFlow::Break),
     };
+
+    // The leadership moves while this member still serves.
     starting.abort();
     let is_last = !matches!(result, Ok(ControlFlow::Continue(())));
     if is_last {
@@ -303,13 +197,14 @@ async fn serve_once(
     }
     services.member().begin_to_stop();
     hand_over(services.backend()).await;
-    restored.abort();
+
+    // The streams end, and the calls in progress finish, before the node stops.
+    first_duties.abort();
     drop(background);
-    // End the streams, finish the calls in progress, then stop the node.
     services.stop();
     let _ = leader_log.await;
-    stop.send_replace(true);
-    while listeners.join_next().await.is_some() {}
+    listeners.stop().await;
+
     let agreed = node.handle().versions().agreed;
     node.stop().await;
     data_dir.stopped(agreed.protocol < Version::COMPARISON);
@@ -319,6 +214,24 @@ async fn serve_once(
         log::info!("stopped");
     }
     result
+}
+
+fn open_access_log(config: &MemberConfig) -> Result<Option<AccessLog>, ServeError> {
+    let Some(path) = &config.access_log else { return Ok(None) };
+    let failed = |error| ServeError::AccessLog { path: path.to_owned(), error };
+    AccessLog::open(path).map(Some).map_err(failed)
+}
+
+/// The node has stopped by itself. As in etcd, the removal of the member is not a failure.
+fn judge_end(config: &MemberConfig, ended: Result<(), NodeFailure>) -> Result<(), ServeError> {
+    if let Err(NodeFailure::Stopped(StopReason::Removed)) = ended {
+        log::warn!(
+            "this member was removed from the cluster and stops; its data directory {} is no longer needed",
+            config.data_dir.display()
+        );
+        return Ok(());
+    }
+    ended.map_err(ServeError::Node)
 }
 
 fn limits(config: &MemberConfig) -> Limits {
@@ -333,25 +246,5 @@ fn limits(config: &MemberConfig) -> Limits {
         strict_reconfig_check: config.strict_reconfig_check,
         learners_max: config.max_learners,
         ..Limits::default()
-    }
-}
-
-fn connection_limits(config: &MemberConfig) -> ConnectionLimits {
-    // As in etcd, pings are disabled if the interval or the timeout is zero.
-    let pings = !config.keepalive_timeout.is_zero();
-    ConnectionLimits {
-        connections_max: connections_possible(),
-        streams_max: config.max_concurrent_streams,
-        // A client that reads slowly looks blocked for minutes, because TCP opens a full window in large steps.
-        // And a proxy may report a closed connection as cancelled calls, which etcd's Go client repeats.
-        write_timeout: Duration::MAX,
-        ping_interval: if pings { config.keepalive_interval } else { Duration::ZERO },
-        ping_timeout: config.keepalive_timeout,
-        http: Arc::new(HttpAccess::new(
-            config.enable_grpc_gateway,
-            config.cors.clone(),
-            config.host_whitelist.clone(),
-        )),
-        ..ConnectionLimits::default()
     }
 }

@@ -1,9 +1,33 @@
-//! Log messages about the other members: their addresses, and the leader.
+//! Log messages about this member, the addresses of the others, and the leader.
 
 use crate::backend::Backend;
-use crate::service::Services;
+use crate::config::MemberConfig;
+use crate::origin::Origin;
+use crate::service::{ETCD_VERSION, Services};
 use driftless::raft::Term;
 use driftless::{NodeId, Role, Status};
+
+/// Logs which member starts, and the option that can weaken its reads.
+pub(super) fn log_start(config: &MemberConfig, origin: &Origin) {
+    // A member with data keeps its name if it has no `--name`.
+    let name = if origin.start_mode.is_none() { "" } else { &config.name };
+    log::info!(
+        "driftless {} (etcd API {ETCD_VERSION}): this is {name}{}member {:x} of cluster {:x}, with \
+         its data in {}",
+        env!("CARGO_PKG_VERSION"),
+        if name.is_empty() { "" } else { ", " },
+        origin.identity.member_id,
+        origin.identity.cluster_id,
+        config.data_dir.display()
+    );
+
+    if let Some(ppm) = config.read_lease_drift_ppm {
+        log::info!(
+            "reads by lease are enabled: they may return old values if the clock of a member \
+             drifts by more than {ppm} millionths"
+        );
+    }
+}
 
 /// Logs the peers' addresses that are known from the data directory. Those in the options are
 /// logged elsewhere.

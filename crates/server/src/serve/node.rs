@@ -1,12 +1,15 @@
 //! Starts a node with the options of the server.
 
+use super::peer_pages::PeerPages;
 use crate::config::{MemberConfig, Url};
 use crate::operator_hints::operator_hint;
-use driftless::StartMode;
+use crate::origin::Origin;
 use driftless::internal::without_admin_socket;
-use driftless::{Builder, NodeId, NodeOptions, Running, StartError, Zone};
+use driftless::{
+    Builder, ClusterId, NodeId, NodeOptions, Running, StartError, StartMode, Tls, Zone,
+};
 use driftless_kv::Store;
-use std::collections::BTreeMap;
+use driftless_member::data_dir::DataDir;
 use std::time::Duration;
 
 const COMMAND_OVERHEAD_BYTES: usize = 512 << 10;
@@ -20,10 +23,20 @@ const APPLY_BYTES: u64 = 256 << 10;
 
 pub(super) fn start_node(
     config: &MemberConfig,
-    mut builder: Builder<Store>,
-    start_mode: Option<StartMode>,
-    addresses: BTreeMap<NodeId, String>,
+    data_dir: &DataDir,
+    origin: Origin,
+    store: Store,
+    peer_tls: &Tls,
+    peer_pages: &PeerPages,
 ) -> Result<Running<Store>, StartError> {
+    let Origin { identity, start_mode, is_witness, addresses, unassigned } = origin;
+    let node_id = NodeId(identity.member_id);
+    let options = NodeOptions { witness: is_witness, ..node_options(config, node_id) };
+    let mut builder =
+        Builder::new(node_id, ClusterId(identity.cluster_id), data_dir.files(), store);
+    builder = peer_pages.serve_on(builder.tls(peer_tls.clone()).options(options));
+
+    builder = builder.unassigned_addresses(unassigned);
     for (member, address) in addresses {
         builder = builder.member(member, address);
     }
@@ -32,6 +45,7 @@ pub(super) fn start_node(
         Some(StartMode::Join) | None => builder.join(),
         Some(StartMode::ReplaceDisk) => builder.replace_lost_disk(),
     };
+
     builder = without_admin_socket(builder);
     builder = builder.closed_cluster().compare_every(config.corruption_check.interval);
     let readmits = config.readmit_lost_disks;
@@ -41,7 +55,7 @@ pub(super) fn start_node(
 }
 
 /// Converts the options of the server to those of the node.
-pub(super) fn node_options(config: &MemberConfig, node_id: NodeId) -> NodeOptions {
+fn node_options(config: &MemberConfig, node_id: NodeId) -> NodeOptions {
     let mut options = NodeOptions::new(node_id);
     let micros = |duration: Duration| duration.as_micros() as u64;
     options.raft.election_timeout_us = micros(config.election_timeout);

@@ -1,13 +1,14 @@
 //! etcd's pages on the peer port: `/version` and `/members`. Another one tells a member with the data of
 //! etcd whether this cluster continues its log.
 
+use crate::service::Services;
 use crate::takeover::peers::{ORIGIN_PATH, OriginPage};
 use crate::version::version_page;
-use driftless::Builder;
+use driftless::{Builder, Handle};
 use driftless_api as pb;
 use driftless_etcd_files::schema::Member;
 use driftless_kv::Store;
-use driftless_member::data_dir::Record;
+use driftless_member::data_dir::{DataDir, Record};
 use http::header::{ALLOW, CONTENT_TYPE};
 use http::{Method, Request, Response, StatusCode};
 use hyper::body::Incoming;
@@ -17,11 +18,11 @@ use hyper_util::rt::TokioIo;
 use std::sync::{Arc, OnceLock};
 
 /// The parts of the pages that change.
-pub(super) struct Sources {
-    pub(super) members: Box<dyn Fn() -> Vec<pb::Member> + Send + Sync>,
+struct Sources {
+    members: Box<dyn Fn() -> Vec<pb::Member> + Send + Sync>,
     /// The term of the last entry.
-    pub(super) last_term: Box<dyn Fn() -> u64 + Send + Sync>,
-    pub(super) removed: Box<dyn Fn() -> Vec<u64> + Send + Sync>,
+    last_term: Box<dyn Fn() -> u64 + Send + Sync>,
+    removed: Box<dyn Fn() -> Vec<u64> + Send + Sync>,
 }
 
 /// Answers HTTP requests on the peer port.
@@ -34,7 +35,10 @@ pub(super) struct PeerPages {
 }
 
 impl PeerPages {
-    pub(super) fn new(cluster_id: u64, record: Record) -> Self {
+    pub(super) fn new(cluster_id: u64, data_dir: &DataDir) -> Self {
+        // A member whose takeover has ended can serve without its record.
+        let record =
+            data_dir.record().inspect_err(|error| log::warn!("{error}")).unwrap_or_default();
         Self { cluster_id, record: Arc::new(record), sources: Arc::default() }
     }
 
@@ -43,8 +47,16 @@ impl PeerPages {
         builder.answer_http(move |line| pages.clone().answer(line))
     }
 
-    pub(super) fn set_sources(&self, sources: Sources) {
-        self.sources.get_or_init(|| sources);
+    pub(super) fn read_from(&self, services: &Services<Handle<Store>>) {
+        let services = services.clone();
+        let (for_term, for_removed) = (services.backend().clone(), services.backend().clone());
+        self.sources.get_or_init(|| Sources {
+            members: Box::new(move || services.member().members()),
+            last_term: Box::new(move || for_term.status().last.term.0),
+            removed: Box::new(move || {
+                for_removed.members().removed.iter().map(|id| id.0).collect()
+            }),
+        });
     }
 
     /// During a rollback, etcd raises its cluster version to the lowest one that the members show here.

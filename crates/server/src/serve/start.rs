@@ -5,6 +5,7 @@ use super::supervisor::Supervisor;
 use crate::backend::Backend;
 use driftless::{MemberKind, RequestError, Version};
 use std::time::Duration;
+use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep};
 
 /// How often a condition is checked that has no notification.
@@ -12,6 +13,19 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 /// How long a member waits for the digests of members that are connected, but send none.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Tells the supervisor that the member is ready: when it is `serving`, or when it only waits for other members.
+pub(super) async fn report_readiness<B: Backend>(
+    backend: B,
+    supervisor: Supervisor,
+    serving: oneshot::Receiver<()>,
+) {
+    tokio::select! {
+        _ = serving => {}
+        () = wait_until_alone(&backend, &supervisor) => {}
+    }
+    supervisor.ready();
+}
 
 /// How long a member waits for a comparison to become possible: members that start together must
 /// connect, and those of a restored cluster must agree on versions.
@@ -60,7 +74,7 @@ fn can_be_compared<B: Backend>(backend: &B) -> bool {
 ///
 /// If other members run but cannot be linked with, waiting does not help, and a rolling restart must
 /// not continue. The start then times out.
-pub(super) async fn wait_until_alone<B: Backend>(backend: &B, supervisor: &Supervisor) {
+async fn wait_until_alone<B: Backend>(backend: &B, supervisor: &Supervisor) {
     let known = backend.status().commit_index;
     // Like etcd's `--wait-cluster-ready-timeout`.
     sleep(REQUEST_TIMEOUT).await;

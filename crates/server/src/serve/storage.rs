@@ -9,7 +9,28 @@ use driftless_member::data_dir::{DataDir, Refusal};
 use std::io;
 use std::time::Duration;
 
-pub(super) fn prepare_log(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeError> {
+/// Makes the directory ready for the node. `had_data`: it has the state of this member already.
+pub(super) fn prepare(
+    config: &MemberConfig,
+    data_dir: &DataDir,
+    had_data: bool,
+) -> Result<(), ServeError> {
+    data_dir.claim().map_err(|error| ServeError::of_data_dir(&config.data_dir, error))?;
+    if !had_data {
+        data_dir.forget_origin().map_err(ServeError::System)?;
+    }
+    prepare_log(config, data_dir)
+}
+
+/// Records the quota and the place of the log. A failure does not stop the member, which also starts on a full disk.
+pub(super) fn record_options(config: &MemberConfig, data_dir: &DataDir) {
+    let _ = data_dir.set_quota(config.quota_backend_bytes.map_or(-1, u64::cast_signed));
+    if let Err(error) = data_dir.record_log(config.wal_dir.as_deref()) {
+        log::warn!("cannot record the place of the log: {error}");
+    }
+}
+
+fn prepare_log(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeError> {
     data_dir.place_log(config.wal_dir.as_deref()).map_err(|error| match error {
         Refusal::Io(error) => {
             ServeError::System(io::Error::new(error.kind(), format!("--wal-dir: {error}")))

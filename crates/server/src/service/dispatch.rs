@@ -44,10 +44,12 @@ impl<B: Backend> Services<B> {
             Box::pin(member.wait_until_ready(method, call)).await?;
         }
         self.check_kind(method, &message)?;
+
         let without_user = self.backend().reader();
         if token.is_some_and(|token| self.limits().auth.parent_token.allows(method, token)) {
             return Box::pin(self.answer(without_user, method, message, call, None)).await;
         }
+
         let requirement = requirement(method, &message);
         let epoch = without_user.auth_epoch();
         let authorized;
@@ -58,6 +60,8 @@ impl<B: Backend> Services<B> {
                 Box::pin(self.auth().authorize(requirement, self.credentials(token), call)).await?;
             &authorized
         };
+
+        // The permission may end while the call waits, so a change of users or roles repeats the check.
         let answer = self.answer(store, method, message, call, token).await;
         if is_checked_again(method, requirement) && without_user.auth_epoch() != epoch {
             self.auth().try_authorize(requirement, self.credentials(token))?;

@@ -5,6 +5,7 @@
 
 pub(crate) mod checks;
 mod clients;
+mod loading;
 pub(crate) mod messages;
 mod news;
 mod pages;
@@ -25,6 +26,7 @@ use driftless_member::data_dir::{ClusterEntry, EtcdDir, Reserved};
 use driftless_takeover::internal::{
     self as protocol, Mark, NodeLog, Promise, Remedy, Step, Successor, View,
 };
+use loading::Loader;
 use messages::Messages;
 use pages::Pages;
 use peers::{PeerEvent, PeerReport};
@@ -35,11 +37,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinHandle, JoinSet, spawn_blocking};
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
-/// How long a member listens for a running cluster before it loads a state that it would not need.
-const LOAD_DELAY: Duration = Duration::from_millis(50);
 /// The speed at which a slow donor writes its state.
 const CREATED_BYTES_PER_SECOND: u64 = 20_000_000;
 /// Further members in the reports of others are ignored.
@@ -229,74 +229,99 @@ impl<'a> Takeover<'a> {
         Ok(this)
     }
 
+    /// Takes the steps that the view decides on, and waits for news whenever it has none.
     async fn run(
         &mut self,
         mut news: mpsc::Receiver<PeerEvent>,
         announce: impl Fn(Readiness),
     ) -> Result<TakenOver, ServeError> {
-        let config = self.config;
-        let (mut loading, mut state) = (None::<JoinHandle<Result<Backup, BackupError>>>, None);
-        let (mut marks, mut has_all_marks) = (self.read_marks(), false);
-        let load_at = Instant::now() + LOAD_DELAY;
+        // Two tasks read etcd's files: one the marks of its log, and one its keys.
+        let mut marks = self.read_marks();
+        let mut has_all_marks = false;
+        let mut loader = Loader::new(Arc::clone(&self.files), self.directory.member());
+        let mut state = None;
         let mut messages = Messages::new();
+
         loop {
-            match self.view.advance() {
-                Step::Wait => {}
-                Step::Fence => {
-                    self.on_disk(EtcdDir::fence).await?;
-                    log::info!(
-                        "a majority is migrated: etcd cannot start in this directory any more"
-                    );
-                    continue;
-                }
-                Step::Vote(candidate) => {
-                    let term = self.store_promise().await?;
-                    log::info!("voted for the log of {} in term {term}", self.name(candidate));
-                    continue;
-                }
-                Step::Create(cluster) => {
-                    return self.create(cluster, state.expect("a candidate has loaded")).await;
-                }
-                Step::Join(cluster) => return self.join(cluster).await,
+            if let Some(taken_over) = self.take_steps(&mut state).await? {
+                return Ok(taken_over);
             }
+
             self.publish_report();
             self.direct_clients();
-            if self.publish_pages(state.is_some()) && !messages.was_ready {
+            let is_ready = self.publish_pages(state.is_some());
+            if is_ready && !messages.was_ready {
                 messages.was_ready = true;
-                let how = match *self.clients.borrow() {
-                    Clients::Forward(_) => "they are forwarded to etcd",
-                    _ => {
-                        "they wait until the next member is migrated, because neither side has a majority that answers"
-                    }
-                };
-                log::info!("ready to serve client requests: {how}");
+                self.log_readiness();
                 announce(Readiness::Ready);
             }
+
             tokio::select! {
                 Some(news) = news.recv() => self.learn(news),
                 batch = marks.recv(), if !has_all_marks => {
                     has_all_marks = batch.is_none();
                     self.view.extend_history(|history| history.add_log(batch.unwrap_or_default()));
                 }
-                () = sleep_until(load_at), if loading.is_none() && state.is_none() => {
-                    let (files, values) = (Arc::clone(&self.files), self.directory.member());
-                    loading = Some(spawn_blocking(move || files.load(&values, true)));
-                }
-                loaded = async { loading.as_mut().expect("the condition").await }, if loading.is_some() => {
-                    let loaded = loaded.expect("loading does not panic");
-                    let loaded = loaded.map_err(|error| failed(config, error))?;
-                    (loading, state) = (None, Some(self.accept_state(loaded).await?));
+                loaded = loader.load(), if state.is_none() => {
+                    let loaded = loaded.map_err(|error| failed(self.config, error))?;
+                    state = Some(self.accept_state(loaded).await?);
                 }
                 () = sleep_until(messages.check_at), if state.is_some() => {
-                    let is_blocked = self.is_blocked();
-                    if messages.log(self.reason_to_wait()) || !is_blocked {
-                        announce(if is_blocked { Readiness::Blocked } else { Readiness::Ready });
-                    }
+                    self.explain_wait(&mut messages, &announce);
                 }
             }
+
+            // The history of a restored member also has the hash of its state.
             if has_all_marks && (state.is_some() || !self.is_restored()) {
                 self.view.set_has_whole_history();
             }
+        }
+    }
+
+    /// Takes steps until the member must wait, or has a cluster. `state` has etcd's keys, once they are loaded.
+    async fn take_steps(
+        &mut self,
+        state: &mut Option<Backup>,
+    ) -> Result<Option<TakenOver>, ServeError> {
+        loop {
+            match self.view.advance() {
+                Step::Wait => return Ok(None),
+                Step::Fence => {
+                    self.on_disk(EtcdDir::fence).await?;
+                    log::info!(
+                        "a majority is migrated: etcd cannot start in this directory any more"
+                    );
+                }
+                Step::Vote(candidate) => {
+                    let term = self.store_promise().await?;
+                    log::info!("voted for the log of {} in term {term}", self.name(candidate));
+                }
+                Step::Create(cluster) => {
+                    let state = state.take().expect("a candidate has loaded");
+                    return self.create(cluster, state).await.map(Some);
+                }
+                Step::Join(cluster) => return self.join(cluster).await.map(Some),
+            }
+        }
+    }
+
+    fn log_readiness(&self) {
+        let how = match *self.clients.borrow() {
+            Clients::Forward(_) => "they are forwarded to etcd",
+            _ => {
+                "they wait until the next member is migrated, because neither side has a majority that answers"
+            }
+        };
+        log::info!("ready to serve client requests: {how}");
+    }
+
+    /// Logs why the member waits. The service manager learns of a blocked rollout only if the reason has lasted.
+    fn explain_wait(&self, messages: &mut Messages, announce: &impl Fn(Readiness)) {
+        let has_lasted = messages.log(self.reason_to_wait());
+        if !self.is_blocked() {
+            announce(Readiness::Ready);
+        } else if has_lasted {
+            announce(Readiness::Blocked);
         }
     }
 

@@ -118,6 +118,8 @@ impl<B: Backend> Kv<B> {
         let is_one_key = range.range_end.is_empty();
         let range = PinnedRange::new(store, range)?;
         let keys = Keys::new(range.clone(), Arc::clone(&holder.budget));
+
+        // A short range is measured here. A long one continues on another thread, which other calls do not wait for.
         let mut measurement = Measurement::new(range);
         for _ in 0..SHORT_STEPS {
             measurement.step()?;
@@ -141,6 +143,7 @@ impl<B: Backend> Kv<B> {
                 .run_while_wanted(connection, call.client_deadline, finish)
                 .await??;
         }
+
         let body = measurement.into_body(keys, |revision| self.member.header(revision))?;
         if is_one_key && body.bytes() <= UNCOUNTED_BYTES {
             // A small value from the disk does not move its connection off the fast path.
@@ -249,6 +252,7 @@ impl<B: Backend> Kv<B> {
             }
             return Err(refusal);
         }
+
         let txn = convert::txn(decode(message)?, self.member.limits().txn_ops_max)?;
         if !txn.is_read_only() {
             self.check_size(bytes)?;
@@ -262,6 +266,7 @@ impl<B: Backend> Kv<B> {
                 other => Err(mismatched(&other)),
             };
         }
+
         self.member.metrics().outcomes.reading_txns.fetch_add(1, Relaxed);
         let revision = reads(&txn).map(|range| range.revision).max().unwrap_or(0);
         self.prepare_read(is_serializable(&txn), revision, call).await?;

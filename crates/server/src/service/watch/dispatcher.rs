@@ -137,6 +137,7 @@ impl Dispatcher<'_> {
                 SharedRevision::read(revision, &with_previous, &mut previous, bytes).await?;
             let mut rest = &self.matches[matches];
             while !rest.is_empty() {
+                // The lock is held for one turn at most, so that streams can take their events in between.
                 {
                     let mut state = state.lock();
                     let before = rest.len();
@@ -148,6 +149,7 @@ impl Dispatcher<'_> {
                     if *turn_left > 0 {
                         continue;
                     }
+
                     *turn_left = DELIVERIES_PER_TURN;
                     state.wakes.send();
                 }

@@ -387,6 +387,7 @@ impl Subscriptions {
                 break;
             }
             processed += of_watcher.len();
+
             let key = of_watcher[0].key;
             let Some(watcher) = self.watchers.get(&key) else { continue };
             let events = of_watcher.iter().map(|found| &revision.events[found.event]);
@@ -394,6 +395,8 @@ impl Subscriptions {
             if revision.revision < watcher.from || events.peek().is_none() {
                 continue;
             }
+
+            // No write waits for a watcher: one whose queue is full leaves the hub, and reads the history.
             let stream =
                 self.streams.get_mut(&key.0).expect("watchers are removed with their stream");
             stream.wake(&mut self.wakes);

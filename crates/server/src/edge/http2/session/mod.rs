@@ -165,6 +165,8 @@ where
         self.steps = 0;
         self.woken_calls.set_task(context.waker());
         self.woken_calls.move_to(&mut self.ready);
+
+        // Writing comes last, so that the responses of old and new calls share one write.
         if self.poll_ready_calls().is_err() {
             return Poll::Ready(SessionEnd::Lost);
         }
@@ -176,17 +178,20 @@ where
             return Poll::Ready(SessionEnd::Lost);
         };
         let is_unblocked = was_blocked && self.connection.wants_input();
+
         let is_over = self.error.is_some() || self.connection.is_finished();
         if is_over && self.connection.output().is_empty() {
             let is_lost = self.timeouts.is_shutdown_unconfirmed;
             return Poll::Ready(if is_lost { SessionEnd::Lost } else { SessionEnd::Finished });
         }
+
         self.timeouts.schedule(&self.connection, &self.limits);
         if self.slots.len() > SLOTS_KEPT && self.connection.open_streams() == 0 {
             self.slots.truncate(SLOTS_KEPT);
         }
         self.count_memory();
         self.update_budget();
+
         let is_more_to_poll = !self.ready.is_empty();
         if is_more_to_poll || is_more_to_read || is_more_to_write || is_unblocked {
             // Other tasks have their turn first.
@@ -232,6 +237,7 @@ where
             if bytes >= TURN_BYTES || self.has_backlog {
                 return Ok(true);
             }
+
             let mut read_buffer = READ_BUFFER.take();
             read_buffer.resize(READ_BYTES, 0);
             let mut buffer = ReadBuf::new(&mut read_buffer);
@@ -241,6 +247,7 @@ where
                 self.process_input(&read_buffer[..length]);
             }
             READ_BUFFER.set(read_buffer);
+
             match polled {
                 Poll::Pending => return Ok(false),
                 Poll::Ready(Err(error)) => return Err(error),
@@ -302,6 +309,7 @@ where
                     return &[];
                 }
             }
+
             if let Some((began, key)) = began.zip(called) {
                 // A longer time means that the thread was suspended.
                 self.slots[key].spent += began.elapsed().min(TURN_TIME);
@@ -347,6 +355,7 @@ where
                     }
                 };
             }
+
             if bytes >= TURN_BYTES {
                 return Ok(true);
             }

@@ -124,12 +124,14 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         let mut stopping = self.stopping.clone();
         let responses = self.responses.clone();
         let wake = Arc::clone(&self.wake);
+
         // Distributed over time, so that streams that were opened together do not send at
         // once.
         let jitter = limits.progress_interval.mul_f64((self.hub.number() % 16) as f64 / 160.0);
         let interval = limits.progress_interval + jitter;
         let mut progress_round = interval_at(Instant::now() + interval, interval);
         progress_round.set_missed_tick_behavior(MissedTickBehavior::Delay);
+
         // The stream stays open after the client has closed its side.
         let mut half_closed = false;
         loop {
@@ -174,6 +176,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         let Some(range) = Range::new(create.key, create.range_end) else {
             return self.refuse(revision, "mvcc: watcher range is empty").await;
         };
+
         let mut reader = None;
         if self.hub.reader().auth_epoch() != 0 {
             let (key, range_end) = range.as_request();
@@ -190,18 +193,14 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         if self.user.is_none() {
             self.user = self.auth.stream_user(self.credentials);
         }
-        let watch_id = if create.watch_id == 0 {
-            while self.watchers.contains_key(&self.next_id) {
-                self.next_id += 1;
-            }
-            self.next_id += 1;
-            self.next_id - 1
-        } else if self.watchers.contains_key(&create.watch_id) {
+
+        let watch_id = if create.watch_id == 0 { self.next_free_id() } else { create.watch_id };
+        if self.watchers.contains_key(&watch_id) {
             let reason = "mvcc: duplicate watch ID provided on the WatchStream";
             return self.refuse(revision, reason).await;
-        } else {
-            create.watch_id
-        };
+        }
+
+        // A watcher that starts in the past reads the history before it joins the hub.
         let filters = Filters {
             no_put: create.filters.contains(&(pb::FilterType::Noput as i32)),
             no_delete: create.filters.contains(&(pb::FilterType::Nodelete as i32)),
@@ -223,9 +222,13 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             _watchers: Count::one(metrics, |metrics| &metrics.watchers),
         };
         self.watchers.insert(watch_id, watcher);
-        self.lagging.extend((!joined).then_some(watch_id));
-        self.starts
-            .extend((create.start_revision > 0).then_some((create.start_revision, watch_id)));
+        if !joined {
+            self.lagging.push_back(watch_id);
+        }
+        if create.start_revision > 0 {
+            self.starts.insert((create.start_revision, watch_id));
+        }
+
         self.send(pb::WatchResponse {
             header: Some(self.member.header(revision)),
             watch_id,
@@ -233,6 +236,15 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             ..pb::WatchResponse::default()
         })
         .await
+    }
+
+    /// The ID of a watcher whose client has chosen none.
+    fn next_free_id(&mut self) -> i64 {
+        while self.watchers.contains_key(&self.next_id) {
+            self.next_id += 1;
+        }
+        self.next_id += 1;
+        self.next_id - 1
     }
 
     /// Answers that a watcher was created and cancelled.
@@ -277,6 +289,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             return Ok(());
         }
         self.auth_epoch = epoch;
+
         let mut refused = Vec::new();
         for (watch_id, watcher) in &mut self.watchers {
             // It is older than authentication, but its connection may have a user.
@@ -290,6 +303,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
                 refused.push((*watch_id, error));
             }
         }
+
         for (watch_id, error) in refused {
             self.remove(watch_id);
             self.send(pb::WatchResponse {
@@ -315,6 +329,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
                 watcher.behind = Some(lagging);
             }
         }
+
         // Events for the same watcher are sent in one response. The sort keeps their order.
         let mut deliveries = queued.deliveries;
         deliveries.sort_by_key(|delivery| delivery.watch_id);
@@ -342,6 +357,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         watcher.quiet = false;
         self.sent_revision = self.sent_revision.max(batch.revision);
         let fragment = watcher.fragment;
+
         let metrics = self.member.metrics();
         let count = batch.events.len() as u64;
         metrics.events.fetch_add(count, Relaxed);
@@ -351,6 +367,7 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         {
             metrics.late_events.fetch_add(count, Relaxed);
         }
+
         let mut head = pb::WatchResponse {
             header: Some(self.member.header(batch.revision)),
             watch_id,
@@ -359,6 +376,8 @@ impl<'a, B: Backend> WatchStream<'a, B> {
         if !fragment || response_bytes(&head, &batch.events) < MESSAGE_BYTES_MAX {
             return self.output.push(&head, &batch.events).await;
         }
+
+        // The client accepts a large response in fragments, each with at least one event.
         let mut rest = &batch.events[..];
         while !rest.is_empty() {
             let mut bytes = response_bytes(&head, &[]);
