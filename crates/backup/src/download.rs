@@ -51,14 +51,17 @@ pub fn save_snapshot<'a>(
         }
         match save_to(cluster, path).await {
             // With a user, the login fails before a member can name the remedy.
-            Err(CopyError::Cluster(error))
-                if error.is_unanswered() && !error.to_string().contains("driftless recover") =>
-            {
+            Err(CopyError::Cluster(error)) if error.is_unanswered() && !names_recovery(&error) => {
                 Err(CopyError::NoMajority(error))
             }
             saved => Ok(SavedSnapshot { bytes: saved?, is_confirmed: false }),
         }
     })
+}
+
+/// Whether a member has advised a recovery itself. The members of all releases say that only in the text of a status.
+fn names_recovery(error: &Error) -> bool {
+    error.to_string().contains("driftless recover")
 }
 
 /// Saves a snapshot. The file appears when it is complete and verified. Returns its size.

@@ -2,6 +2,7 @@
 
 use crate::write_out::{is_stderr_json, print_stderr};
 use clap::error::ErrorKind;
+use driftless_api::error_texts;
 use driftless_api::escape::escape_within_lines;
 use driftless_backup::{BackupError, CopyError};
 use driftless_member::VerifyError;
@@ -16,6 +17,8 @@ use std::process::ExitCode;
 pub(crate) enum Failure {
     /// An error, or the request was refused. The message names the cause and the remedy.
     Failed(String),
+    /// The cluster refuses a change of members for now, because too few of them have been connected for long enough.
+    Unhealthy(String),
     /// The command line is invalid, or asks for the help or the version.
     Usage(clap::Error),
     /// No member could be reached, or none answered in time.
@@ -53,7 +56,7 @@ impl Failure {
 
     fn print_message(self) -> u8 {
         let (message, code) = match self {
-            Self::Failed(message) => (message, 1),
+            Self::Failed(message) | Self::Unhealthy(message) => (message, 1),
             Self::Usage(error) if error.use_stderr() && is_stderr_json() => {
                 (usage_error(&error), 2)
             }
@@ -88,9 +91,10 @@ pub(crate) fn usage_error(error: &clap::Error) -> String {
 impl Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Failed(message) | Self::Unreachable(message) | Self::Absent(message) => {
-                f.write_str(&escape_within_lines(message))
-            }
+            Self::Failed(message)
+            | Self::Unhealthy(message)
+            | Self::Unreachable(message)
+            | Self::Absent(message) => f.write_str(&escape_within_lines(message)),
             Self::Usage(error) => f.write_str(&escape_within_lines(&usage_error(error))),
             Self::Command(code) => write!(f, "a command ended with exit code {code}"),
             Self::OutputClosed => f.write_str("the output was closed"),
@@ -105,6 +109,12 @@ impl From<driftless_client::Error> for Failure {
         match &error {
             driftless_client::Error::Unreachable { tried, .. } if tried.iter().all(is_refused) => {
                 kind(format!("{error}\n{}", where_members_run(Path::new("/"))))
+            }
+            // etcd's API names this refusal only by its text.
+            driftless_client::Error::Refused { status, .. }
+                if status.message() == error_texts::UNHEALTHY =>
+            {
+                Self::Unhealthy(error.to_string())
             }
             _ => kind(error.to_string()),
         }

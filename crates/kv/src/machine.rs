@@ -159,9 +159,12 @@ impl Store {
     ) -> Vec<Bytes> {
         let timed = self.batch_timer.as_ref().map(|timer| (timer, (timer.clock)()));
         let mut replies = Vec::with_capacity(commands.len());
-        let (before, written, lease_commands) =
-            (state.revision, state.written, state.leases.commands);
+        let revision_before = state.revision;
+        let written_before = state.written;
+        let lease_commands_before = state.leases.commands;
+
         for (n, command) in commands.enumerate() {
+            // Readers get the lock in the middle of a long batch, and must find its current revision.
             if pace == Pace::Long && n > 0 && n % COMMANDS_PER_LOCK == 0 {
                 self.shared.publish_revision(&state);
                 RwLockWriteGuard::bump(&mut state);
@@ -171,18 +174,23 @@ impl Store {
                 self.shared.generation.fetch_add(1, Ordering::Release);
             }
         }
-        let sweep = SWEEP_PER_BATCH + (state.written - written) * SWEEP_PER_WRITE;
+
+        // The removal of compacted versions must keep up with the writes.
+        let sweep = SWEEP_PER_BATCH + (state.written - written_before) * SWEEP_PER_WRITE;
         let sweep_max = if pace == Pace::Long { SWEEP_MAX } else { SWEEP_SHORT_MAX };
         self.shared.sweep(&mut state, sweep.min(sweep_max) as usize);
         self.record_bytes.store(state.versioned.arena.bytes().1 as u64, Ordering::Relaxed);
+
+        // The revision is published under the lock. Waiting tasks are woken after it, because they take it.
         let clock_ms = state.leases.records.clock_ms;
-        let has_lease_commands = state.leases.commands != lease_commands;
+        let has_lease_commands = state.leases.commands != lease_commands_before;
         self.shared.publish_revision(&state);
         drop(state);
-        self.shared.notify_revision(before);
+        self.shared.notify_revision(revision_before);
         if has_lease_commands {
             self.shared.publish_leases(clock_ms);
         }
+
         if let Some((timer, began)) = timed {
             (timer.hook)((timer.clock)().saturating_sub(began), replies.len());
         }

@@ -247,39 +247,45 @@ impl<D: Disk> Log<D> {
     /// Finds space for every record of the call, and creates segments if necessary, before the
     /// first byte is written.
     fn make_room(&mut self, items: &[Item<'_>]) -> Result<(), AppendError> {
-        let mark = self.mark_due.then_some(&Item::Mark);
-        let mut ready_at = 0;
+        // The place of the next record: its segment has `segment_bytes`, and is the last of `segments_used` ready ones.
         let mut position = self.position();
-        let mut len = self.active().len;
+        let mut segment_bytes = self.active().len;
+        let mut segments_used = 0;
+
+        let mark = self.mark_due.then_some(&Item::Mark);
         for item in mark.into_iter().chain(items) {
             let bytes = self.length(*item);
             if bytes > RECORD_BYTES_MAX {
                 return Err(AppendError::TooLarge { bytes });
             }
             let bytes = bytes as u64;
+
             loop {
-                let is_last = ready_at == self.ready.len();
+                // Only the last segment keeps the reserve for a full disk.
+                let is_last = segments_used == self.ready.len();
                 let reserve = if is_last { self.space_to_leave(*item) } else { 0 };
-                if position + bytes + reserve <= len {
+                if position + bytes + reserve <= segment_bytes {
                     position += bytes;
                     break;
                 }
+
                 if is_last {
-                    let wanted = PAGE + bytes + self.options.reserve_bytes;
-                    let wanted = whole_pages(wanted).max(self.next_len());
-                    if let Err(error) = self.make_segment(wanted) {
-                        return match error {
-                            AppendError::Full { .. } => Err(AppendError::Full {
+                    let wanted =
+                        whole_pages(PAGE + bytes + self.options.reserve_bytes).max(self.next_len());
+                    match self.make_segment(wanted) {
+                        Err(AppendError::Full { .. }) => {
+                            let available = (segment_bytes - position).saturating_sub(reserve);
+                            return Err(AppendError::Full {
                                 needed: self.needed(items),
-                                available: (len - position).saturating_sub(reserve),
-                            }),
-                            other => Err(other),
-                        };
+                                available,
+                            });
+                        }
+                        made => made?,
                     }
                 }
-                len = self.ready[ready_at].len;
                 position = PAGE;
-                ready_at += 1;
+                segment_bytes = self.ready[segments_used].len;
+                segments_used += 1;
             }
         }
         Ok(())
@@ -302,13 +308,9 @@ impl<D: Disk> Log<D> {
     }
 
     fn put(&mut self, item: Item<'_>) -> io::Result<()> {
-        // This repeats the condition of `make_room`.
         let content = self.content(item);
         let bytes = self.length(item) as u64;
-        while {
-            let reserve = if self.ready.is_empty() { self.space_to_leave(item) } else { 0 };
-            self.position() + bytes + reserve > self.active().len
-        } {
+        while !self.fits_into_active(item, bytes) {
             // A segment is durable before the next one gets its first record.
             if self.unwritten {
                 self.flush()?;
@@ -318,6 +320,7 @@ impl<D: Disk> Log<D> {
             self.buffer.clear();
             self.page_start = PAGE;
         }
+
         let offset = self.position();
         let sequence = self.sequence + 1;
         let stamp = Stamp {
@@ -335,12 +338,19 @@ impl<D: Disk> Log<D> {
             }
             _ => encode(&mut self.buffer, self.salt, &stamp, &content),
         };
+
         self.sequence = sequence;
         self.unwritten = true;
         if matches!(item, Item::Mark) {
             self.marked_through = sequence;
         }
         Ok(())
+    }
+
+    /// Whether `item` with its `bytes` fits into the active segment. `make_room` has planned with the same condition.
+    fn fits_into_active(&self, item: Item<'_>, bytes: u64) -> bool {
+        let reserve = if self.ready.is_empty() { self.space_to_leave(item) } else { 0 };
+        self.position() + bytes + reserve <= self.active().len
     }
 
     fn length(&self, item: Item<'_>) -> usize {
@@ -372,6 +382,7 @@ impl<D: Disk> Log<D> {
         let written = active.file.write_at(buffer, offset);
         self.buffer.truncate(end);
         written?;
+
         if let Err(error) = active.file.sync()
             && !(on(Mutation::SyncRetried) && active.file.sync().is_ok())
         {
@@ -380,6 +391,7 @@ impl<D: Disk> Log<D> {
             self.poisoned = true;
             return Err(error);
         }
+
         let whole = end - end % PAGE as usize;
         self.buffer.copy_within(whole.., 0);
         self.buffer.truncate(end - whole);

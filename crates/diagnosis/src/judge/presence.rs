@@ -222,53 +222,95 @@ impl<'a> Case<'a> {
     /// The pairs of running members of which the first cannot send to the second.
     fn cuts(&self) -> Vec<(&'a Member, &'a Member)> {
         let mut cuts = Vec::new();
-        for to in self.members.iter().filter(|member| self.runs(member)) {
-            let has_settled = to
-                .fresh()
-                .is_none_or(|it| it.version.is_empty() || it.uptime_s * 1000 >= SETTLED_MS);
-            for (from, facts, link) in self.links_to(to).into_iter().filter(|_| has_settled) {
-                // Older facts may be from before a restart, or before the repair.
-                let is_current =
-                    to.fresh().is_none_or(|it| it.uptime_s * 1000 > facts.age_ms + SETTLED_MS);
-                // It still asks for votes, but has stopped reporting, and probes do not reach it.
-                let is_deaf = to.facts.is_some()
-                    && to.fresh().is_none()
-                    && !facts.is_idle
-                    && link.heard_ms.is_some_and(|ms| ms <= FRESH_MS)
-                    && link.probed_ms.unwrap_or(facts.uptime_s * 1000) > 2 * PROBED_MS;
-                // Followers need each other only in an election. Until then, they send only probes.
-                let follows = |it: &Facts| it.role == "follower" && it.leader.is_some();
-                let is_unprobed = follows(facts)
-                    && to
-                        .fresh()
-                        .is_some_and(|it| follows(it) && it.uptime_s * 1000 > 2 * PROBED_MS)
-                    && link.probed_ms.is_some_and(|ms| ms > 2 * PROBED_MS);
-                if is_deaf
-                    || is_unprobed
-                    || fails(link.contact) && link.failing_ms >= SETTLED_MS && is_current
-                {
-                    cuts.push((from, to));
-                } else if let Some(silent_ms) = silence(facts, link) {
-                    // The connections are open, but something on the way drops their packets.
-                    match to.fresh() {
-                        None if answers_probes(link, silent_ms) => cuts.push((to, from)),
-                        Some(of_to) if to.votes && is_current && facts.age_ms <= of_to.age_ms => {
-                            let back = of_to.links.iter().find(|link| link.to == from.id);
-                            match back.map(|link| link.heard_ms) {
-                                Some(Some(ms)) if ms < silent_ms / 2 => cuts.push((to, from)),
-                                Some(_) => cuts.push((from, to)),
-                                None => {}
-                            }
-                        }
-                        _ => {}
-                    }
+        for peer in self.members.iter().filter(|member| self.runs(member) && has_settled(member)) {
+            for (reporter, facts, link) in self.links_to(peer) {
+                match (LinkReport { reporter, facts, link, peer }).cut() {
+                    Some(Cut::ToPeer) => cuts.push((reporter, peer)),
+                    Some(Cut::FromPeer) => cuts.push((peer, reporter)),
+                    None => {}
                 }
             }
         }
+
         // Both ends may have noticed the same cut.
         cuts.sort_by_key(|(from, to)| (&from.name, &from.id, &to.name, &to.id));
         cuts.dedup_by_key(|(from, to)| (&from.id, &to.id));
         cuts
+    }
+}
+
+/// Whether a member has run for long enough that failed connections mean a cut.
+fn has_settled(member: &Member) -> bool {
+    member
+        .fresh()
+        .is_none_or(|facts| facts.version.is_empty() || facts.uptime_s * 1000 >= SETTLED_MS)
+}
+
+/// The direction in which messages are lost.
+enum Cut {
+    ToPeer,
+    FromPeer,
+}
+
+/// What a member says about its link to a running peer.
+struct LinkReport<'a> {
+    reporter: &'a Member,
+    /// The facts of the reporter.
+    facts: &'a Facts,
+    link: &'a Link,
+    peer: &'a Member,
+}
+
+impl LinkReport<'_> {
+    fn cut(&self) -> Option<Cut> {
+        if self.has_failing_connections()
+            || self.is_peer_deaf()
+            || self.lacks_probes_between_followers()
+        {
+            return Some(Cut::ToPeer);
+        }
+
+        // The connections are open, but something on the way drops their packets. Only the peer can show where.
+        let silent_ms = silence(self.facts, self.link)?;
+        let Some(peer_facts) = self.peer.fresh() else {
+            return answers_probes(self.link, silent_ms).then_some(Cut::FromPeer);
+        };
+        if !self.peer.votes || !self.is_current() || self.facts.age_ms > peer_facts.age_ms {
+            return None;
+        }
+
+        let link_back = peer_facts.links.iter().find(|link| link.to == self.reporter.id)?;
+        let peer_hears_reporter = link_back.heard_ms.is_some_and(|ms| ms < silent_ms / 2);
+        Some(if peer_hears_reporter { Cut::FromPeer } else { Cut::ToPeer })
+    }
+
+    fn has_failing_connections(&self) -> bool {
+        fails(self.link.contact) && self.link.failing_ms >= SETTLED_MS && self.is_current()
+    }
+
+    /// Whether the report is newer than the start of the peer. An older one may describe the peer's restart.
+    fn is_current(&self) -> bool {
+        self.peer.fresh().is_none_or(|peer| peer.uptime_s * 1000 > self.facts.age_ms + SETTLED_MS)
+    }
+
+    /// Whether the peer still asks for votes, but has stopped reporting, and probes do not reach it.
+    fn is_peer_deaf(&self) -> bool {
+        let has_stopped_reporting = self.peer.facts.is_some() && self.peer.fresh().is_none();
+        let still_sends =
+            !self.facts.is_idle && self.link.heard_ms.is_some_and(|ms| ms <= FRESH_MS);
+        let unprobed_ms = self.link.probed_ms.unwrap_or(self.facts.uptime_s * 1000);
+        has_stopped_reporting && still_sends && unprobed_ms > 2 * PROBED_MS
+    }
+
+    /// Followers need each other only in an election. Until then, only unanswered probes show a cut.
+    fn lacks_probes_between_followers(&self) -> bool {
+        let follows = |facts: &Facts| facts.role == "follower" && facts.leader.is_some();
+        follows(self.facts)
+            && self
+                .peer
+                .fresh()
+                .is_some_and(|peer| follows(peer) && peer.uptime_s * 1000 > 2 * PROBED_MS)
+            && self.link.probed_ms.is_some_and(|ms| ms > 2 * PROBED_MS)
     }
 }
 

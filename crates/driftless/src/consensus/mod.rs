@@ -155,6 +155,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
             yield_to_other_tasks().await;
             turn = self.turn();
         };
+
         if let Err(reason) = &ended {
             let id = self.front.publishers.status.borrow().node_id;
             match reason {
@@ -162,11 +163,14 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
                 _ => log::error!("member {id} stops: {reason}"),
             }
         }
+
+        // No request may arrive after the waiting ones have been answered.
         drop(closing);
         self.front.end(&mut self.answers);
         for link in self.links.values() {
             link.close();
         }
+
         let Self { log, snapshots, apply_thread, .. } = self;
         let threads_end = async {
             if let Some(thread) = apply_thread {
@@ -206,6 +210,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         if !batch.is_empty() {
             self.counters.messages_per_turn.add(batch.len() as u64);
         }
+
         // Read the clock after the messages were sent, so that a lease that has expired
         // meanwhile is not used.
         let now = self.clock.read();
@@ -215,6 +220,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         let expired = now.instant.checked_sub(late).unwrap_or(now.instant);
         let due = arrived.map_or(expired, |arrived| arrived.min(expired));
         self.turn_times = TurnTimes { due, applying: Duration::ZERO };
+
         let mut stop = false;
         for message in batch.drain(..) {
             stop |= self.handle_message(now, message);
@@ -223,6 +229,8 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         if stop {
             return Turn::Stop(Ok(()));
         }
+
+        // The messages come before the timers, because a waiting heartbeat prevents an election.
         let now = self.clock.now();
         if let Some(deadline) = self.node.deadline().filter(|deadline| *deadline <= now) {
             self.counters.timer_delay_us.add(now.since(deadline));
@@ -329,49 +337,67 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         Moment { now, random: self.random.u64(..) }
     }
 
-    /// Lets the node handle the batch, and executes its actions.
+    /// Lets the node handle the batch, and executes its actions. The results of the log and of the state machine
+    /// are further events, so this repeats until none is left, or other tasks need the thread.
     fn finish_turn(&mut self) -> Turn {
         let began = Instant::now();
-        let mut stop = None;
-        loop {
-            let now = self.clock.now();
-            let mut done = std::mem::take(&mut self.log_done);
-            for done in done.drain(..) {
-                self.handle_event(now, Event::Log(done));
-            }
-            self.log_done = done;
-            let moment = self.moment(now);
-            self.node.flush(moment, &mut self.actions);
-            if let Some(machine) = &mut self.machine
-                && let Some(job) =
-                    self.node.freeze_for_comparison(moment, machine, &mut self.actions)
-            {
-                self.snapshots.submit(SnapshotWork::Compare(job));
-            }
-            let mut actions = std::mem::take(&mut self.actions);
-            for action in actions.drain(..) {
-                self.execute(action, &mut stop);
-            }
-            self.actions = actions;
-            // Disk and peers first, because they work in parallel with the rest.
-            self.log.submit(&mut self.log_jobs, &mut self.log_done);
-            for link in self.unflushed.drain(..) {
-                if let Some(link) = self.links.get(&link) {
-                    link.flush();
-                }
-            }
-            self.answers.flush();
+        let stop = loop {
+            self.flush_node();
+            let stop = self.execute_actions();
+            // Disk and peers come first, because they work while this thread applies entries.
+            self.flush_outputs();
             if stop.is_some() || began.elapsed() > APPLY_TIME_MAX {
-                break;
+                break stop;
             }
-            if !self.log_done.is_empty() {
-                continue;
+
+            if self.log_done.is_empty() {
+                let Some(action) = self.deferred.pop_front() else { break None };
+                self.run_deferred(action);
             }
-            let Some(action) = self.deferred.pop_front() else { break };
-            self.run_deferred(action);
-        }
+        };
+
         self.publish();
         stop.map_or(Turn::Continue, |reason| Turn::Stop(Err(reason)))
+    }
+
+    /// Passes the results of the log to the node, and ends its batch of events.
+    fn flush_node(&mut self) {
+        let now = self.clock.now();
+        let mut log_done = std::mem::take(&mut self.log_done);
+        for done in log_done.drain(..) {
+            self.handle_event(now, Event::Log(done));
+        }
+        self.log_done = log_done;
+
+        let moment = self.moment(now);
+        self.node.flush(moment, &mut self.actions);
+        if let Some(machine) = &mut self.machine
+            && let Some(job) = self.node.freeze_for_comparison(moment, machine, &mut self.actions)
+        {
+            self.snapshots.submit(SnapshotWork::Compare(job));
+        }
+    }
+
+    /// Returns the reason if an action stops the node.
+    fn execute_actions(&mut self) -> Option<StopReason> {
+        let mut stop = None;
+        let mut actions = std::mem::take(&mut self.actions);
+        for action in actions.drain(..) {
+            self.execute(action, &mut stop);
+        }
+        self.actions = actions;
+        stop
+    }
+
+    /// Sends what the actions have queued to the log, the peers and the clients.
+    fn flush_outputs(&mut self) {
+        self.log.submit(&mut self.log_jobs, &mut self.log_done);
+        for link in self.unflushed.drain(..) {
+            if let Some(link) = self.links.get(&link) {
+                link.flush();
+            }
+        }
+        self.answers.flush();
     }
 
     fn execute(&mut self, action: Action, stop: &mut Option<StopReason>) {

@@ -1,9 +1,9 @@
 //! The dialling side of peer links.
 
-use super::contact::DialFailure;
+use super::contact::{ContactMeter, DialFailure};
 use super::local::LocalDialler;
 use super::probe::probe;
-use super::{Direction, LinkContext, LinkEnd, configure_socket, run_link};
+use super::{Direction, LinkContext, LinkEnd, LinkReport, configure_socket, run_link};
 use crate::net::address::{self, Address};
 use crate::net::resolve::resolve;
 use crate::net::security::Connection;
@@ -91,76 +91,137 @@ async fn dial_once(context: Arc<LinkContext>, own: NodeId, address: String) {
 /// Keeps a link to `peer` open until the future is dropped.
 pub(super) async fn dial(context: Arc<LinkContext>, peer: NodeId, address: String) {
     let mut backoff = Backoff::new(context.limits.redial_min, context.limits.redial_max);
-    // Repeated failures are logged at the level `debug`, so that operators see only changes.
-    let (mut logged_unreachable, mut logged_end) = (false, false);
-    let mut reached_before = false;
-    // The index of the address to try first. After a short link, it is the next one, because
-    // another member may answer at this address.
-    let mut first = 0;
+    let mut dial_log = DialLog::new(peer, &address);
     let contact = context.counters.contact(peer);
+    // The index of the address to try first.
+    let mut first = 0;
+
     loop {
         // Created before the attempt, to notice a peer that connects during it.
         let peer_connected = context.accepted.notified();
         match connect(&context, &address, first).await {
-            Ok((at, connected_to, connection)) => {
-                log::debug!("connected to member {peer} at {address}");
-                logged_unreachable = false;
-                let at_socket = connection.socket().peer_addr();
-                let probing = async {
-                    match at_socket {
-                        Ok(at) => probe(&context, peer, at, connected_to).await,
-                        Err(_) => pending().await,
-                    }
-                };
-                let report = tokio::select! {
-                    report = run_link(&context, connection, Direction::Dialled(peer)) => report,
-                    never = probing => match never {},
-                };
-                match report.end {
-                    LinkEnd::HandshakeTimeout | LinkEnd::Stalled => {
-                        contact.failed(DialFailure::Silent, false);
-                    }
-                    _ => contact.failed(DialFailure::Other, report.duration < STABLE_LINK_MIN),
-                }
-                if !matches!(report.end, LinkEnd::ByNode) {
-                    context.counters.peer_failed(peer);
-                }
-                // The node reports the loss of a member, because it knows whether the member was
-                // connected at all.
-                let is_new = !logged_end && !report.end.is_expected();
-                let level = if is_new { log::Level::Warn } else { log::Level::Debug };
-                log::log!(level, "the link to member {peer} at {address} ended: {}", report.end);
-                let is_stable = report.hello_received && report.duration >= STABLE_LINK_MIN;
-                logged_end = (logged_end || is_new) && !is_stable;
-                reached_before |= report.hello_received;
-                if is_stable {
+            Ok((index, connected_to, connection)) => {
+                dial_log.connected();
+                let report = run_probed_link(&context, peer, connected_to, connection).await;
+                count_end(&context, &contact, peer, &report);
+                dial_log.ended(&report);
+
+                if is_stable(&report) {
                     backoff.reset();
-                    first = at;
+                    first = index;
                     continue;
                 }
-                first = at + 1;
+                // Another member may have answered at this address.
+                first = index + 1;
             }
             Err(error) => {
                 context.counters.peer_failed(peer);
                 contact.failed(DialFailure::of(&error), super::contact::is_rejection(&error));
-                let level = match error.kind() {
-                    _ if logged_unreachable => log::Level::Debug,
-                    // One of the certificates is refused.
-                    io::ErrorKind::InvalidData => log::Level::Warn,
-                    _ => log::Level::Info,
-                };
-                let yet = if reached_before { "" } else { " yet" };
-                log::log!(
-                    level,
-                    "cannot reach member {peer} at {address}{yet} ({error}); retrying until it \
-                     answers"
-                );
-                logged_unreachable = true;
+                dial_log.failed(&error);
             }
         }
+
         // A peer that connects to this node is up, so it is dialled without waiting any longer.
         sleep(REDIAL_PAUSE_MIN).await;
         let _ = timeout(backoff.next(), peer_connected).await;
+    }
+}
+
+/// Runs a link until it ends, and probes the peer's address meanwhile.
+async fn run_probed_link(
+    context: &Arc<LinkContext>,
+    peer: NodeId,
+    address: Address<'_>,
+    connection: Connection,
+) -> LinkReport {
+    let socket_address = connection.socket().peer_addr();
+    let probing = async {
+        match socket_address {
+            Ok(socket_address) => probe(context, peer, socket_address, address).await,
+            Err(_) => pending().await,
+        }
+    };
+    tokio::select! {
+        report = run_link(context, connection, Direction::Dialled(peer)) => report,
+        never = probing => match never {},
+    }
+}
+
+/// Records the end of a link for the metrics and the diagnosis.
+fn count_end(context: &LinkContext, contact: &ContactMeter, peer: NodeId, report: &LinkReport) {
+    match report.end {
+        LinkEnd::HandshakeTimeout | LinkEnd::Stalled => contact.failed(DialFailure::Silent, false),
+        _ => contact.failed(DialFailure::Other, report.duration < STABLE_LINK_MIN),
+    }
+    if !matches!(report.end, LinkEnd::ByNode) {
+        context.counters.peer_failed(peer);
+    }
+}
+
+fn is_stable(report: &LinkReport) -> bool {
+    report.hello_received && report.duration >= STABLE_LINK_MIN
+}
+
+/// Logs the attempts to reach a peer. Repeated failures have the level `debug`, so that operators see only changes.
+struct DialLog<'a> {
+    peer: NodeId,
+    address: &'a str,
+    was_ever_reached: bool,
+    /// Whether a failed attempt was logged since the last connection.
+    has_logged_failure: bool,
+    /// Whether an unexpected end was logged since the last stable link.
+    has_logged_end: bool,
+}
+
+impl<'a> DialLog<'a> {
+    fn new(peer: NodeId, address: &'a str) -> Self {
+        Self {
+            peer,
+            address,
+            was_ever_reached: false,
+            has_logged_failure: false,
+            has_logged_end: false,
+        }
+    }
+
+    fn connected(&mut self) {
+        log::debug!("connected to member {} at {}", self.peer, self.address);
+        self.has_logged_failure = false;
+    }
+
+    /// The node reports the loss of a member, because it knows whether the member was connected at all.
+    fn ended(&mut self, report: &LinkReport) {
+        let is_news = !self.has_logged_end && !report.end.is_expected();
+        let level = if is_news { log::Level::Warn } else { log::Level::Debug };
+        log::log!(
+            level,
+            "the link to member {} at {} ended: {}",
+            self.peer,
+            self.address,
+            report.end
+        );
+
+        self.has_logged_end = (self.has_logged_end || is_news) && !is_stable(report);
+        self.was_ever_reached |= report.hello_received;
+    }
+
+    fn failed(&mut self, error: &io::Error) {
+        let is_certificate_refused = error.kind() == io::ErrorKind::InvalidData;
+        let level = if self.has_logged_failure {
+            log::Level::Debug
+        } else if is_certificate_refused {
+            log::Level::Warn
+        } else {
+            log::Level::Info
+        };
+        let Self { peer, address, .. } = self;
+        let yet = if self.was_ever_reached { "" } else { " yet" };
+        log::log!(
+            level,
+            "cannot reach member {peer} at {address}{yet} ({error}); retrying until it answers"
+        );
+
+        self.has_logged_failure = true;
     }
 }
 

@@ -182,6 +182,7 @@ impl Inventory {
             // The hand-back has already moved the log aside.
             etcd_log.wal_dir = named.take();
         }
+
         let wal_dir = wal_dir.map(std::path::absolute).transpose()?;
         let inside = |path: &Path| Some(path.strip_prefix(root.join(MEMBER)).ok()?.to_owned());
         let given_inside = wal_dir.as_deref().and_then(inside);
@@ -194,6 +195,7 @@ impl Inventory {
             log_id: DataSide::read(&files).and_then(|it| it.log_id),
         };
         let read = |path: &Path| records.read_wal_dir(path);
+
         let has_files_in_root = matches!(
             stage,
             Stage::ReleasedLayout | Stage::MovingFiles | Stage::MemberFolderChanged
@@ -213,6 +215,7 @@ impl Inventory {
             let has_log = given.as_ref().is_some_and(|it| it.starts_with(root.join(name)));
             name != "lost+found" && name != "fixtures" && !name.starts_with(PREFIX) && !has_log
         };
+
         let log = given.as_ref().or(named.as_ref()).map(|it| it.join(log_records::FOLDER));
         let folders =
             own_names.iter().map(|name| root.join(name)).chain([root.join(FILES)]).chain(log);
@@ -252,36 +255,69 @@ impl WalDir {
 }
 
 fn stage_of(directory: &DataDir) -> io::Result<Stage> {
-    let at = |name| directory.at(name);
     match directory.root.metadata() {
         Err(error) if is_missing(&error) => return Ok(Stage::Missing),
         found => found.map_err(naming(&directory.root))?,
     };
     // A folder that cannot be read must not look empty.
-    names_in(&at(MEMBER))?;
-    let (files, is_upgraded) = (at(FILES), at(UPGRADED).exists());
-    let has_etcd = at(GUARD).is_dir() || directory.has_log_of_etcd();
+    names_in(&directory.at(MEMBER))?;
+
+    // An interrupted step leaves files of two stages, so its mark decides first.
+    if directory.is_handing_back() {
+        return Ok(Stage::HandingBack);
+    }
+    if directory.at(UPGRADED).exists() && directory.at(MOVING).exists() {
+        return Ok(Stage::MovingFiles);
+    }
+
+    if has_released_files(&directory.root)? {
+        return Ok(stage_with_released_files(directory));
+    }
+    // In the released layout, `FILES` is a file that points to the root.
+    if directory.at(FILES).is_file() {
+        return Ok(Stage::FilesMissing);
+    }
+
+    if has_files_of_etcd(directory) {
+        return Ok(stage_with_files_of_etcd(directory));
+    }
+    if directory.is_fenced() {
+        return Ok(Stage::Fenced);
+    }
+
+    let left_by_refused_start = [LOCK, "snapshots", log_records::DATA_SIDE];
+    let names = names_in(&directory.at(FILES))?;
+    let has_data = names.iter().any(|name| !left_by_refused_start.contains(&name.as_str()));
+    Ok(if has_data { Stage::Node } else { Stage::Empty })
+}
+
+/// The node's files are in the root. The folder `member` must then have no data, and must still belong to them.
+fn stage_with_released_files(directory: &DataDir) -> Stage {
+    let has_own_data = has_files_of_etcd(directory) || directory.at(FILES).is_dir();
+    let is_removed_or_older = directory.at(UPGRADED).exists()
+        && (!directory.at(FILES).exists() || directory.count(FILES) < directory.count(UPGRADED));
+    if has_own_data || is_removed_or_older {
+        Stage::MemberFolderChanged
+    } else {
+        Stage::ReleasedLayout
+    }
+}
+
+fn stage_with_files_of_etcd(directory: &DataDir) -> Stage {
     let is_fenced = directory.is_fenced();
-    // A start that was refused leaves these names.
-    let is_data =
-        |name: &String| ![LOCK, "snapshots", log_records::DATA_SIDE].contains(&name.as_str());
-    Ok(match () {
-        () if directory.is_handing_back() => Stage::HandingBack,
-        () if is_upgraded && at(MOVING).exists() => Stage::MovingFiles,
-        () if has_released_files(&directory.root)? => {
-            let is_outdated =
-                || !files.exists() || directory.count(FILES) < directory.count(UPGRADED);
-            let is_changed = has_etcd || files.is_dir() || is_upgraded && is_outdated();
-            if is_changed { Stage::MemberFolderChanged } else { Stage::ReleasedLayout }
-        }
-        () if files.is_file() => Stage::FilesMissing,
-        () if has_etcd && (files.exists() || is_fenced && at(GUARD).is_dir()) => Stage::Mixed,
-        () if has_etcd && is_fenced => Stage::Fencing,
-        () if has_etcd => Stage::Etcd,
-        () if is_fenced => Stage::Fenced,
-        () if names_in(&files)?.iter().any(is_data) => Stage::Node,
-        () => Stage::Empty,
-    })
+    // The fence is a file at `GUARD`. A folder there is etcd's.
+    let has_etcd_beside_fence = is_fenced && directory.at(GUARD).is_dir();
+    if directory.at(FILES).exists() || has_etcd_beside_fence {
+        Stage::Mixed
+    } else if is_fenced {
+        Stage::Fencing
+    } else {
+        Stage::Etcd
+    }
+}
+
+fn has_files_of_etcd(directory: &DataDir) -> bool {
+    directory.at(GUARD).is_dir() || directory.has_log_of_etcd()
 }
 
 fn has_released_files(root: &Path) -> io::Result<bool> {

@@ -43,9 +43,7 @@ pub(super) async fn run(arguments: &ReplaceArguments) -> Result<(), Failure> {
     let deadline = Instant::now() + HEALTHY_WITHIN;
     loop {
         match attempt(arguments).await {
-            Err(Failure::Failed(text))
-                if text.contains("etcdserver: unhealthy cluster") && Instant::now() < deadline =>
-            {
+            Err(Failure::Unhealthy(_)) if Instant::now() < deadline => {
                 sleep(Duration::from_millis(500)).await;
             }
             result => return result,
