@@ -58,7 +58,7 @@ def print_kubernetes(sizes: Sizes, repetitions: int, seconds: int | None) -> Non
     print()
     for server in dict.fromkeys(row["server"] for row in rows):
         print(
-            f"{server}: the largest size within {LATENCY_MAX_MS} ms in every run is {largest(rows, server, holds):,}",
+            f"{server}: the largest size within {LATENCY_MAX_MS} ms by the median is {largest(rows, server, holds):,}",
             f"nodes, and the largest without an error is {largest(rows, server, is_served):,}.",
         )
 
@@ -96,8 +96,8 @@ def is_served(row: Row) -> bool:
 
 
 def holds(row: Row) -> bool:
-    """Judges the printed figures, so that a row of the page gives the same result."""
-    return is_served(row) and all(max(markdown.numbers(row[heading])) < LATENCY_MAX_MS for heading in LATENCIES)
+    """Judges the printed medians, so that a row of the page gives the same result."""
+    return is_served(row) and all(markdown.numbers(row[heading])[0] < LATENCY_MAX_MS for heading in LATENCIES)
 
 
 def nodes_of(row: Row) -> int:

@@ -7,7 +7,8 @@
 use driftless_raft::{Message, NodeId, Round, Term, Time};
 use std::collections::BTreeMap;
 
-/// A notice is sent after this time at the latest.
+/// A notice is sent after this time at the latest. Waiting for the next heartbeat would gain little throughput, even
+/// with a thousand busy groups, and would delay the subscribers at followers.
 const HOLD_US: u64 = 3_000;
 /// Notices are held back after this many in a row were followed by entries within `FOLLOWED_US`.
 const STREAK_MIN: u32 = 8;

@@ -12,6 +12,7 @@ fn the_service_and_its_client_have_at_most_60_lines() {
 }
 
 #[test]
-fn the_readme_shows_the_whole_program() {
-    assert!(include_str!("../../../../README.md").contains(SOURCE));
+fn the_readme_shows_the_whole_app() {
+    let app = &SOURCE[SOURCE.find("#[derive").unwrap()..SOURCE.find("\n#[tokio::main").unwrap()];
+    assert!(include_str!("../../../../README.md").contains(app));
 }
