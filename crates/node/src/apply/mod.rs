@@ -243,6 +243,8 @@ impl Applier {
     /// A snapshot has replaced the log of a witness, which receives only its membership.
     pub(crate) fn restored_as_witness(&mut self, meta: &SnapshotMeta) {
         Arc::make_mut(&mut self.members).jump_to(meta.membership.clone());
+        // A batch from before this member knew its role may still run. Its end must not take `applied` back.
+        self.outstanding = None;
         self.applied = meta.last;
         self.allow(meta.last.index);
     }
