@@ -112,7 +112,7 @@ impl From<driftless_client::Error> for Failure {
             }
             // etcd's API names this refusal only by its text.
             driftless_client::Error::Refused { status, .. }
-                if status.message() == error_texts::UNHEALTHY =>
+                if status.message().contains(error_texts::UNHEALTHY) =>
             {
                 Self::Unhealthy(error.to_string())
             }

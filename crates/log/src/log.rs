@@ -75,6 +75,7 @@ pub struct Log<D: Disk> {
 /// An item that [`Log::append_items`] writes.
 #[derive(Clone, Copy)]
 pub(crate) enum Item<'a> {
+    /// A record without entries. It shows that the earlier records were durable, so damage in them is no torn tail.
     Mark,
     /// A mark with encoded notes.
     Notes(&'a [u8]),
@@ -307,6 +308,7 @@ impl<D: Disk> Log<D> {
         Ok(())
     }
 
+    /// Encodes `item` into the buffer. It is durable only after `flush`.
     fn put(&mut self, item: Item<'_>) -> io::Result<()> {
         let content = self.content(item);
         let bytes = self.length(item) as u64;

@@ -120,8 +120,8 @@ pub enum Input {
         /// The number of bytes that were sent.
         bytes: u64,
     },
-    /// The driver could not use a `SendEntries` permission, because the entries were truncated or
-    /// compacted.
+    /// The driver could not use a `SendEntries` permission, for example because the entries were
+    /// truncated or compacted, or the follower is unreachable.
     Unreadable {
         /// The follower.
         to: NodeId,

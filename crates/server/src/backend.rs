@@ -92,7 +92,8 @@ pub trait Backend: Clone + Send + Sync + 'static {
     /// How long this member has been connected to another one; `None` if it is not.
     fn reached_for(&self, peer: NodeId) -> Option<Duration>;
 
-    /// Changes the members or their addresses.
+    /// Changes the members or their addresses. After an error for which [`RequestError::may_be_done`] is true, the
+    /// change may still take effect.
     fn change_members(
         &self,
         change: MemberChange,

@@ -84,7 +84,7 @@ impl View {
             return Remedy::Migrate;
         }
 
-        // A broken path hides the state of a member, so it is repaired before any remedy that changes data.
+        // A missing handshake blocks the election and the join, so it is repaired before any remedy that changes data.
         if self.has_peer(&[Unreachable, NotHeard]) {
             return Remedy::Connect;
         }

@@ -270,7 +270,7 @@ impl LinkReport<'_> {
             return Some(Cut::ToPeer);
         }
 
-        // The connections are open, but something on the way drops their packets. Only the peer can show where.
+        // The connections are open, but something on the way drops their packets.
         let silent_ms = silence(self.facts, self.link)?;
         let Some(peer_facts) = self.peer.fresh() else {
             return answers_probes(self.link, silent_ms).then_some(Cut::FromPeer);

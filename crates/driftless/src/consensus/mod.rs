@@ -206,7 +206,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
 
     fn turn(&mut self) -> Turn {
         let mut batch = std::mem::take(&mut self.batch);
-        let arrived = self.inbox.take(&mut batch);
+        let messages_due_at = self.inbox.take(&mut batch);
         if !batch.is_empty() {
             self.counters.messages_per_turn.add(batch.len() as u64);
         }
@@ -214,12 +214,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         // Read the clock after the messages were sent, so that a lease that has expired
         // meanwhile is not used.
         let now = self.clock.read();
-        self.turn_began = now.time;
-        let late = self.inbox.overdue_by(now.time);
-        log_pause(late, || self.node.status().node_id);
-        let expired = now.instant.checked_sub(late).unwrap_or(now.instant);
-        let due = arrived.map_or(expired, |arrived| arrived.min(expired));
-        self.turn_times = TurnTimes { due, applying: Duration::ZERO };
+        self.record_turn_start(now, messages_due_at);
 
         let mut stop = false;
         for message in batch.drain(..) {
@@ -231,15 +226,32 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         }
 
         // The messages come before the timers, because a waiting heartbeat prevents an election.
-        let now = self.clock.now();
-        if let Some(deadline) = self.node.deadline().filter(|deadline| *deadline <= now) {
-            self.counters.timer_delay_us.add(now.since(deadline));
-            if let Some(due) = self.node.next_heartbeat().filter(|due| *due <= now) {
-                self.counters.heartbeat_began(now.since(due), self.node.followers().count());
-            }
-            self.handle_event(now, Event::Wake);
-        }
+        self.wake_node_if_due();
         self.finish_turn()
+    }
+
+    /// Records for the metrics and the server log how late this turn begins.
+    fn record_turn_start(&mut self, now: Reading, messages_due_at: Option<Instant>) {
+        self.turn_began = now.time;
+        let late = self.inbox.overdue_by(now.time);
+        log_pause(late, || self.node.status().node_id);
+
+        let timer_due_at = now.instant.checked_sub(late).unwrap_or(now.instant);
+        let due = messages_due_at.map_or(timer_due_at, |at| at.min(timer_due_at));
+        self.turn_times = TurnTimes { due, applying: Duration::ZERO };
+    }
+
+    fn wake_node_if_due(&mut self) {
+        let now = self.clock.now();
+        let Some(deadline) = self.node.deadline().filter(|deadline| *deadline <= now) else {
+            return;
+        };
+
+        self.counters.timer_delay_us.add(now.since(deadline));
+        if let Some(due) = self.node.next_heartbeat().filter(|due| *due <= now) {
+            self.counters.heartbeat_began(now.since(due), self.node.followers().count());
+        }
+        self.handle_event(now, Event::Wake);
     }
 
     /// Passes one message to the node. Returns whether it asks to stop.

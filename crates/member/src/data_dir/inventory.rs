@@ -171,72 +171,86 @@ impl Inventory {
     pub fn read(root: &Path, wal_dir: Option<&Path>) -> io::Result<Self> {
         let root = std::path::absolute(root)?;
         let directory = DataDir::new(&root);
-        let (names, stage) = (names_in(&root)?, stage_of(&directory)?);
+        let names = names_in(&root)?;
+        let stage = stage_of(&directory)?;
         let files = files_of(&directory, stage);
+
+        // The records name the directory of the node's log. Once a hand-back has moved that log aside, it is etcd's.
         let mut named = log_records::named_in(&files)?;
         let mut etcd_log = etcd_log_of(&directory, stage, &files)?;
-        if stage == Stage::HandingBack
-            && !directory.at(FILES).exists()
-            && directory.last_kept().len() > 1
-        {
-            // The hand-back has already moved the log aside.
+        if stage == Stage::HandingBack && has_moved_log_aside(&directory) {
             etcd_log.wal_dir = named.take();
         }
 
+        // A `--wal-dir` inside the folder `member` moves with that folder, and is not read separately.
         let wal_dir = wal_dir.map(std::path::absolute).transpose()?;
-        let inside = |path: &Path| Some(path.strip_prefix(root.join(MEMBER)).ok()?.to_owned());
-        let given_inside = wal_dir.as_deref().and_then(inside);
-        let given = wal_dir.filter(|_| given_inside.is_none());
+        let member = root.join(MEMBER);
+        let given_inside =
+            wal_dir.as_deref().and_then(|path| path.strip_prefix(&member).ok()).map(Path::to_owned);
+        let given = if given_inside.is_some() { None } else { wal_dir };
+
+        let (own_names, other_names): (Vec<_>, Vec<_>) =
+            names.into_iter().partition(|name| is_own_name(name, stage));
+        let replacements = other_names.iter().filter_map(|name| FolderName::parse(name));
+        let replacements = replacements.map(|name| Replaced {
+            content: read_replaced(&root, &name).map_err(|error| error.to_string()),
+            name,
+        });
+        let log = given.as_ref().or(named.as_ref()).map(|path| path.join(log_records::FOLDER));
+        let folders =
+            own_names.iter().map(|name| root.join(name)).chain([root.join(FILES)]).chain(log);
+
+        // The log may have moved away from the named directory, so only the given one must be readable.
         let records = Records {
             root: &root,
             files: &files,
             has_data: stage.has_data(),
             named: named.as_deref(),
-            log_id: DataSide::read(&files).and_then(|it| it.log_id),
+            log_id: DataSide::read(&files).and_then(|record| record.log_id),
         };
-        let read = |path: &Path| records.read_wal_dir(path);
-
-        let has_files_in_root = matches!(
-            stage,
-            Stage::ReleasedLayout | Stage::MovingFiles | Stage::MemberFolderChanged
-        );
-        let is_own = |name: &String| {
-            [MEMBER, UPGRADED, IDENTITY].contains(&name.as_str())
-                || has_files_in_root && (name == LOCK || is_file_of_log(name))
-        };
-        let (own_names, others): (Vec<_>, Vec<_>) = names.into_iter().partition(is_own);
-        let replacements = others.iter().filter_map(|name| FolderName::parse(name));
-        let replacements = replacements.map(|name| Replaced {
-            content: read_replaced(&root, &name).map_err(|error| error.to_string()),
-            name,
+        let named_content = named.as_deref().map(|path| {
+            records.read_wal_dir(path).unwrap_or_else(|error| WalDir::unreadable(path, &error))
         });
-        // `fixtures` has the certificates of --auto-tls, which outlive `member` as in etcd.
-        let is_other = |name: &String| {
-            let has_log = given.as_ref().is_some_and(|it| it.starts_with(root.join(name)));
-            name != "lost+found" && name != "fixtures" && !name.starts_with(PREFIX) && !has_log
-        };
+        let given_content = given.as_deref().map(|path| records.read_wal_dir(path)).transpose()?;
 
-        let log = given.as_ref().or(named.as_ref()).map(|it| it.join(log_records::FOLDER));
-        let folders =
-            own_names.iter().map(|name| root.join(name)).chain([root.join(FILES)]).chain(log);
         Ok(Self {
             stage,
-            mount_points: folders.filter(|it| is_mount_point(it)).collect(),
+            mount_points: folders.filter(|folder| is_mount_point(folder)).collect(),
             cluster_id: cluster_of(&files),
             has_identity: files.join(IDENTITY).exists(),
             is_in_use: LOCKED_FILES.iter().any(|name| is_locked(&root.join(name))),
             own_names,
-            has_other_files: others.iter().any(is_other),
-            named: named
-                .as_deref()
-                .map(|path| read(path).unwrap_or_else(|error| WalDir::unreadable(path, &error))),
-            given: given.as_deref().map(read).transpose()?,
+            has_other_files: other_names
+                .iter()
+                .any(|name| is_foreign_name(&root, name, given.as_deref())),
+            named: named_content,
+            given: given_content,
             given_inside,
             etcd_log,
             replacements: replacements.collect(),
             root,
         })
     }
+}
+
+/// Whether a hand-back has moved aside both the node's folder and its segments in `--wal-dir`.
+fn has_moved_log_aside(directory: &DataDir) -> bool {
+    !directory.at(FILES).exists() && directory.last_kept().len() > 1
+}
+
+/// Whether this entry of a data directory is part of the member's state.
+fn is_own_name(name: &str, stage: Stage) -> bool {
+    let has_files_in_root =
+        matches!(stage, Stage::ReleasedLayout | Stage::MovingFiles | Stage::MemberFolderChanged);
+    [MEMBER, UPGRADED, IDENTITY].contains(&name)
+        || has_files_in_root && (name == LOCK || is_file_of_log(name))
+}
+
+/// Whether an entry of `root` that is not the member's state belongs to the operator or to another program.
+fn is_foreign_name(root: &Path, name: &str, wal_dir: Option<&Path>) -> bool {
+    let has_log = wal_dir.is_some_and(|wal_dir| wal_dir.starts_with(root.join(name)));
+    // `fixtures` has the certificates of --auto-tls, which outlive `member` as in etcd.
+    name != "lost+found" && name != "fixtures" && !name.starts_with(PREFIX) && !has_log
 }
 
 impl WalDir {
@@ -254,6 +268,7 @@ impl WalDir {
     }
 }
 
+/// Several stages can match the files of a directory, so the order of the checks decides.
 fn stage_of(directory: &DataDir) -> io::Result<Stage> {
     match directory.root.metadata() {
         Err(error) if is_missing(&error) => return Ok(Stage::Missing),
@@ -320,6 +335,7 @@ fn has_files_of_etcd(directory: &DataDir) -> bool {
     directory.at(GUARD).is_dir() || directory.has_log_of_etcd()
 }
 
+/// Whether the node's files are in `root` itself, as before release 0.1.2.
 fn has_released_files(root: &Path) -> io::Result<bool> {
     let is_newer = fs::read(root.join(IDENTITY)).is_ok_and(|it| it == identity_of_newer_format());
     // Without its identity, the log is refused as damaged, and must not be overlooked.

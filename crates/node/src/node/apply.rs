@@ -62,6 +62,7 @@ impl Node {
         let Some((first, last)) = self.applier.next() else { return };
         let last = self.storage.repair.readable(last);
         if last < first {
+            // The next entry is damaged, and must be repaired first.
             return;
         }
 

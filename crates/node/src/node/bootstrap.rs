@@ -11,7 +11,7 @@ use driftless_raft::{Moment, Position, Role};
 impl Node {
     /// Updates the data directory from the applied entries. As leader, also adds missing data about
     /// the cluster to the log.
-    pub(super) fn update_cluster(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    pub(super) fn record_cluster(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
         self.peers.update_cluster(view, &self.raft, self.applier.applied().index, actions);
         let is_publishing = self.publish_cluster(moment, actions);

@@ -135,12 +135,13 @@ impl Node {
 
     /// Asks the algorithm for the read index of the next batch of reads.
     fn confirm_reads(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        // A member takes no part in Raft while it repairs its log, so its reads wait.
         if self.storage.repair.is_repairing() {
             return;
         }
         let Some(id) = self.requests.reads.next_batch(moment.now) else { return };
 
-        // With a lease, the same step confirms the read.
+        // With a lease, the same step confirms the read, and a metric counts that.
         let has_lease = self.raft.has_lease(moment.now);
         let deadline = self.requests.reads.requested_until();
         self.step(moment, Input::Read { id, deadline }, actions);
@@ -150,12 +151,13 @@ impl Node {
         self.serve_reads(actions);
     }
 
-    /// As follower: forwards all waiting commands to the leader.
+    /// As follower: forwards the waiting commands to the leader, in frames of limited size.
     fn forward(&mut self, moment: Moment, leader: NodeId, actions: &mut Vec<Action>) {
         if !self.peers.reaches(leader) || !self.requests.proposals.may_forward(moment.now) {
             return;
         }
 
+        // A witness refuses commands, so it needs no session.
         if self.requests.proposals.session().is_none()
             && !self.is_witness()
             && let Some(open) = self.requests.proposals.open_session(moment.now)
@@ -167,6 +169,7 @@ impl Node {
         while let Some(bytes) = self.requests.proposals.next_bytes() {
             let own = self.requests.proposals.take(FORWARD_BYTES_MAX.max(bytes));
             if own.is_empty() {
+                // Commands wait until the session is open, and the initial command is applied.
                 break;
             }
             let entries = own.into_iter().map(|(_, payload)| (EntryKind::Command, payload));

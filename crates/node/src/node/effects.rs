@@ -178,6 +178,7 @@ impl Node {
         }
     }
 
+    /// Sends the permitted entries, up to `last_max` and `bytes_max`.
     fn send_entries(
         &mut self,
         moment: Moment,
@@ -188,8 +189,9 @@ impl Node {
     ) {
         let Permission { to, head, .. } = permission;
         let (term, first) = (head.term, head.prev_log.index.next());
-        if !self.peers.reaches(to) || !self.replication.begin(to, term, first, moment.now) {
-            // The algorithm tries again when the follower responds.
+        if !self.peers.reaches(to) || !self.replication.try_record_send(to, term, first, moment.now)
+        {
+            // The follower is unreachable, or was just sent these entries. The algorithm tries again when it responds.
             self.steps.then(Input::Unreadable { to, term });
             return;
         }

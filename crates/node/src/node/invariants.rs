@@ -12,7 +12,7 @@ pub fn check_invariants(node: &Node) {
 
     assert!(applied.index <= applier.last_begun(), "a batch follows the applied entries");
     assert!(applier.last_begun() <= applier.last_allowed(), "only allowed entries are applied");
-    // A snapshot, or a state machine with its own disk, can be ahead of the commit index that this member knows.
+    // After a restart, a state machine with its own disk can be ahead of the commit index that this member knows.
     assert!(
         applier.last_allowed() <= raft.commit_index().max(applied.index),
         "only committed entries are allowed to be applied"

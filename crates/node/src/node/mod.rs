@@ -158,7 +158,7 @@ impl Node {
         self.request_repair(moment.now, actions);
         self.advance_changes(moment, actions);
         self.look_for_members(moment.now, actions);
-        self.update_links(moment, actions);
+        self.follow_membership(moment, actions);
         self.advance_joining(moment, actions);
         self.agree_on_versions(moment, actions);
         self.advance_comparison(moment, actions);
@@ -221,7 +221,7 @@ impl Node {
         deadlines.into_iter().flatten().min()
     }
 
-    /// The deadline of the algorithm, which takes no step while the log is being repaired.
+    /// The deadline of the algorithm. Its timers do not run while the log is being repaired.
     fn raft_deadline(&self) -> Option<Time> {
         if self.storage.repair.is_repairing() { None } else { self.raft.deadline() }
     }
@@ -361,12 +361,14 @@ impl Node {
         }
     }
 
-    /// Adapts the links to changes of members and addresses. If this member was removed, it stops
-    /// after a grace period, in which the others can receive its last messages.
-    fn update_links(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    /// If the members or their addresses may have changed, records them and adapts the links. If this member was
+    /// removed, it stops after a grace period, in which the others can receive its last messages.
+    fn follow_membership(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let now = moment.now;
-        if self.peers.take_due() {
-            self.update_cluster(moment, actions);
+        let is_outdated = self.peers.take_due();
+        if is_outdated {
+            self.record_cluster(moment, actions);
+
             let grace_us = self.options.raft.election_timeout_us;
             let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
             let is_removed = view.is_removed(view.me);

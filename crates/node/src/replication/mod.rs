@@ -62,7 +62,13 @@ impl Replication {
     ///
     /// A follower without space for the entries still answers every round, and every read starts
     /// a round. Without this check, each round would send the same entries again.
-    pub(crate) fn begin(&mut self, to: NodeId, term: Term, first: Index, now: Time) -> bool {
+    pub(crate) fn try_record_send(
+        &mut self,
+        to: NodeId,
+        term: Term,
+        first: Index,
+        now: Time,
+    ) -> bool {
         let is_too_soon = self.last_sent.get(&to).is_some_and(|(of, from, at)| {
             (*of, *from) == (term, first) && now.since(*at) < RESEND_AFTER_US
         });

@@ -395,7 +395,7 @@ impl Snapshots {
     }
 
     /// `from` has `received` bytes. Returns whether it had more before.
-    pub(crate) fn acknowledged(&mut self, now: Time, from: NodeId, received: u64) -> bool {
+    pub(crate) fn record_ack(&mut self, now: Time, from: NodeId, received: u64) -> bool {
         let Some(sending) = self.sending.get_mut(&from) else { return false };
         let has_discarded = received < sending.received;
         (sending.last_ack, sending.received) = (now, received);

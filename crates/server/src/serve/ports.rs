@@ -1,4 +1,5 @@
-//! The ports for clients and operators: they are bound before the node starts, and served afterwards.
+//! The ports for clients and operators: they are bound before the node starts, and served afterwards. A takeover
+//! serves them in between.
 
 use super::client_threads::ClientThreads;
 use super::listen::{connections_possible, listen};

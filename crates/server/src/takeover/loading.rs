@@ -1,4 +1,4 @@
-//! Loads etcd's keys in the background, in case this member becomes the donor.
+//! Loads etcd's keys in the background. A member needs them to vote, and to become the donor.
 
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use std::path::PathBuf;

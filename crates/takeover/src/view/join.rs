@@ -44,7 +44,7 @@ impl View {
             Some(Peer::Running { offer: Some(theirs), .. }) => {
                 theirs.cluster.id == offer.cluster.id
             }
-            // This node was added after the takeover.
+            // This node has no record of a takeover, for example because it was added later.
             Some(Peer::Running { offer: None, .. }) => true,
             Some(Peer::Silent | Peer::Etcd) | None => false,
         }

@@ -39,7 +39,7 @@ impl Node {
         }
     }
 
-    /// A chunk is durable, and the file has `received` bytes. `done`: it was the last chunk.
+    /// A chunk was handled, and the file has `received` bytes. `done`: the snapshot is complete and durable.
     pub(super) fn chunk_written(
         &mut self,
         moment: Moment,

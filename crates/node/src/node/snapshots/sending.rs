@@ -142,18 +142,20 @@ impl Node {
         // While a transfer waits for its snapshot, acknowledgements belong to an earlier one.
         let Some(request) = self.snapshots.sending_chunks_to(from) else { return };
         let SnapshotRequest { term, leader, .. } = request;
-        let has_begun_again = self.snapshots.acknowledged(moment.now, from, received);
+        let has_discarded_chunks = self.snapshots.record_ack(moment.now, from, received);
         let progress = Input::SnapshotProgress { to: from, term, snapshot: last, received };
 
         if followers_term > term {
             let why = format!("the follower is already in term {followers_term}");
             self.sending_failed(moment, from, term, why, actions);
-        } else if has_begun_again && leader != self.raft.id() {
+        } else if has_discarded_chunks && leader != self.raft.id() {
             // If two members send snapshots, each makes the receiver discard the chunks of the other. Only the leader
             // continues then. A delegate may not know that the leader has replaced it.
             let why = "the receiver has begun another snapshot".into();
             self.sending_failed(moment, from, term, why, actions);
         } else if done {
+            // A late answer to an earlier transfer only ends this one early. The leader counts nothing before the
+            // follower has acknowledged the installation.
             self.snapshots.end_sending(from);
             let for_leader = self.delegating_leader(&request);
             actions.push(Action::Report(Report::SnapshotSent { to: from, for_leader }));

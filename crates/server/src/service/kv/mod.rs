@@ -243,10 +243,11 @@ impl<B: Backend> Kv<B> {
         call: Call,
     ) -> Result<Reply, Status> {
         let bytes = message.len();
-        // A decoded transaction can be a hundred times as large as its message.
+        // A decoded transaction can be a hundred times as large as its message, so the user is checked first.
         if lacks_user(store)
             && let Err(refusal) = Box::pin(self.member.require_user(store, call)).await
         {
+            // As in etcd, a small transaction that is invalid reports its own error instead.
             if bytes <= ANONYMOUS_TXN_BYTES_MAX {
                 convert::txn(decode(message)?, self.member.limits().txn_ops_max)?;
             }
@@ -270,6 +271,7 @@ impl<B: Backend> Kv<B> {
         self.member.metrics().outcomes.reading_txns.fetch_add(1, Relaxed);
         let revision = reads(&txn).map(|range| range.revision).max().unwrap_or(0);
         self.prepare_read(is_serializable(&txn), revision, call).await?;
+        // The read runs again if the budget has no room for its response yet.
         let read = || self.read_txn(store, &txn, connection, call);
         Reply::of_read(holder, read().await?, call, read).await
     }

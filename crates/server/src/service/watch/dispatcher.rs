@@ -72,66 +72,74 @@ struct Found<'a> {
 impl Dispatcher<'_> {
     /// Dispatches events until none is left.
     async fn catch_up(&mut self) -> Result<(), Status> {
-        let mut revision = self.hub.reader.revision();
+        let mut target_revision = self.hub.reader.revision();
         loop {
             if let Some(events) = self.hub.read(CHUNK_BYTES) {
                 self.dispatch(events).await?;
             }
-            {
-                let mut state = self.hub.state.lock();
-                state.undelivered = None;
-                state.wakes.send();
-            }
-            self.hub.dispatched.notify_waiters();
+            self.finish_chunk();
+
             let next = self.hub.next_revision();
             if next > self.hub.reader.revision() {
                 return Ok(());
             }
-            if next > revision {
+            if next > target_revision {
+                // The streams send the revisions up to the target before newer ones are dispatched.
                 tokio::task::yield_now().await;
                 self.turn_began = Instant::now();
-                revision = self.hub.reader.revision();
+                target_revision = self.hub.reader.revision();
             } else {
                 end_turn_if_long(&mut self.turn_began).await;
             }
         }
     }
 
+    /// Wakes the streams that have got events, and the tasks that wait for the dispatcher.
+    fn finish_chunk(&self) {
+        let mut state = self.hub.state.lock();
+        state.undelivered = None;
+        state.wakes.send();
+        drop(state);
+        self.hub.dispatched.notify_waiters();
+    }
+
+    /// Queues `events` for the matching watchers. The revisions are handled in groups, whose previous values are
+    /// read together.
     async fn dispatch(&mut self, events: Unloaded<Events>) -> Result<(), Status> {
         let events = load(events).await?;
         let mut revisions = events.revisions.iter();
         let mut turn_left = DELIVERIES_PER_TURN;
+
         while revisions.len() > 0 {
-            let (mut group, mut wanted) = (Vec::new(), Vec::new());
+            let mut group = Vec::new();
+            let mut need_previous = Vec::new();
             self.matches.clear();
             while self.matches.len() < DELIVERIES_PER_TURN
                 && let Some(revision) = revisions.next()
             {
-                let from = self.matches.len();
+                let first_match = self.matches.len();
                 let with_previous = self.hub.state.lock().find(revision, self.matches);
-                wanted.extend(with_previous.iter().map(|n| &revision.events[*n]));
-                if self.matches.len() > from {
-                    group.push(Found {
-                        revision,
-                        matches: from..self.matches.len(),
-                        with_previous,
-                    });
+                need_previous.extend(with_previous.iter().map(|n| &revision.events[*n]));
+                let matches = first_match..self.matches.len();
+                if !matches.is_empty() {
+                    group.push(Found { revision, matches, with_previous });
                 }
             }
-            self.deliver(group, wanted, &mut turn_left).await?;
+
+            self.deliver(group, need_previous, &mut turn_left).await?;
         }
         Ok(())
     }
 
-    /// `wanted` has the events of `group` that need their previous versions.
+    /// `need_previous` has the events of `group` that need their previous versions.
     async fn deliver(
         &mut self,
         group: Vec<Found<'_>>,
-        wanted: Vec<&Event>,
+        need_previous: Vec<&Event>,
         turn_left: &mut usize,
     ) -> Result<(), Status> {
         let HubShared { reader, metrics, state, bytes, .. } = self.hub;
-        let mut previous = PreviousVersions::new(reader, wanted);
+        let mut previous = PreviousVersions::new(reader, need_previous);
         for Found { revision, matches, with_previous } in group {
             let shared =
                 SharedRevision::read(revision, &with_previous, &mut previous, bytes).await?;

@@ -1,7 +1,7 @@
 //! The part of a session in the [budget](crate::service::budget): it counts the requests, and refuses stalled
 //! calls when the budget needs their memory.
 
-use super::{BUDGET, Session};
+use super::{STALL_TIMER, Session};
 use crate::backend::Backend;
 use crate::edge::calls::LONG_BYTES;
 use crate::edge::http2::slot::{CallState, Slot, Wakeable};
@@ -84,12 +84,12 @@ where
         if *is_waiting && next_check.is_none() {
             let timer = Box::pin(sleep_until(self.timeouts.now + CHECK_INTERVAL));
             // The first poll registers its waker.
-            next_check.insert(Wakeable::new(timer, &self.woken_calls, BUDGET)).wake();
+            next_check.insert(Wakeable::new(timer, &self.woken_calls, STALL_TIMER)).wake();
         }
     }
 
     /// The timer may have expired: looks for calls that make no progress.
-    pub(super) fn check_progress(&mut self) {
+    pub(super) fn check_stalled_calls(&mut self) {
         if self.holdings.next_check.take_if(|timer| timer.poll().is_ready()).is_some() {
             self.holdings.is_waiting = false;
             self.check_requests();

@@ -187,7 +187,7 @@ where
             none => *none = Some(Box::pin(Some(future))),
         }
         slot.state = CallState::Running { is_head };
-        if self.must_move() {
+        if self.must_leave_fast_path() {
             self.slots[key].waker.wake_by_ref();
         } else {
             self.poll_call(key);

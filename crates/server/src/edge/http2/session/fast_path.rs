@@ -120,7 +120,7 @@ where
             // Tasks that calls spawn, such as watches, run on the client thread.
             let _entered = client_thread.enter();
             match self.poll(Instant::now(), context) {
-                Poll::Pending if self.must_move() => Poll::Ready(None),
+                Poll::Pending if self.must_leave_fast_path() => Poll::Ready(None),
                 polled => polled.map(Some),
             }
         })

@@ -53,7 +53,7 @@ const SLOTS_KEPT: usize = 64;
 /// The numbers of futures that are not calls.
 const TIMER: usize = usize::MAX;
 const STOP: usize = usize::MAX - 1;
-const BUDGET: usize = usize::MAX - 2;
+const STALL_TIMER: usize = usize::MAX - 2;
 
 thread_local! {
     /// The read buffer, which all connections of a thread share.
@@ -149,7 +149,7 @@ where
     }
 
     /// Whether further calls must wait until the session has left the fast path.
-    fn must_move(&self) -> bool {
+    fn must_leave_fast_path(&self) -> bool {
         self.is_on_fast_path && self.short_calls < fast_path::RECENT_CALLS
     }
 
@@ -206,7 +206,7 @@ where
         loop {
             let Some(number) = self.ready.pop_front() else { return Ok(()) };
             match number {
-                // It may have been woken again during its last poll.
+                // The future `stop` has completed, and must not be polled again.
                 STOP if self.timeouts.shutdown_since.is_some() => {}
                 STOP => {
                     if self.stop.poll().is_ready() {
@@ -215,10 +215,10 @@ where
                     }
                 }
                 TIMER => self.timeouts.check(&mut self.connection, &self.limits)?,
-                BUDGET => self.check_progress(),
+                STALL_TIMER => self.check_stalled_calls(),
                 key => self.poll_call(key),
             }
-            if self.ready.is_empty() || self.must_move() || self.has_used(TURN_TIME) {
+            if self.ready.is_empty() || self.must_leave_fast_path() || self.has_used(TURN_TIME) {
                 return Ok(());
             }
         }
@@ -314,7 +314,7 @@ where
                 // A longer time means that the thread was suspended.
                 self.slots[key].spent += began.elapsed().min(TURN_TIME);
             }
-            if !bytes.is_empty() && (self.must_move() || self.has_used(2 * TURN_TIME)) {
+            if !bytes.is_empty() && (self.must_leave_fast_path() || self.has_used(2 * TURN_TIME)) {
                 self.has_backlog = true;
                 return bytes;
             }
