@@ -9,7 +9,6 @@ use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{Change, NodeId, Promotion};
 
 const HEARTBEAT: Bounds = Bounds { term_max: 2, heartbeats: 1, ..Bounds::NOTHING };
-const ELECTION: Bounds = Bounds { elections: 1, ..HEARTBEAT };
 
 /// A scene in which `input` matters to the leader S1. A new input needs a scene here, and a test below.
 fn scene_for(input: &DriverInput) -> State {
@@ -41,7 +40,11 @@ fn with_learner() -> State {
     let bounds = Bounds { term_max: 1, changes: 1, ..Bounds::NOTHING };
     let before = with_changes(2, 1, bounds, &[&[Change::AddLearner(NodeId(3))]]);
     let state = after_change(&before, Bounds::UNLIMITED, &[]);
-    state.after(Action::Heartbeat(0)).settled().with_bounds(Bounds { proposals: 1, ..ELECTION })
+    state.after(Action::Heartbeat(0)).settled().with_bounds(Bounds {
+        proposals: 1,
+        heartbeats: 0,
+        ..HEARTBEAT
+    })
 }
 
 fn informed(mut state: State, input: DriverInput) -> State {
