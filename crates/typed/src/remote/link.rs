@@ -28,6 +28,8 @@ const IDLE_PAUSE_US: u64 = 1_000_000;
 const IDLE_MAX_US: u64 = 3_000_000;
 /// The key of a probe, which belongs to no call.
 const PROBE: u64 = u64::MAX / 2;
+/// The parts of a result show from this size on that its member serves. A smaller result may be an error.
+const LARGE_RESULT_BYTES: usize = 512;
 const WELCOME_BYTES_MAX: usize = 1 << 20;
 const PORT_HINT: &str = "is it the port for clients, and do both sides use TLS or neither?";
 
@@ -219,7 +221,7 @@ impl Link {
             let handled = match Frame::take(&mut it.input, bytes_max) {
                 None => {
                     // A large result may take long to arrive.
-                    if is_open && !it.input.is_empty() {
+                    if is_open && it.input.len() >= LARGE_RESULT_BYTES {
                         it.expires_at = it.expires_at.max(now.after(WAIT_US));
                     }
                     return;
@@ -337,6 +339,23 @@ impl Link {
 mod tests {
     use super::*;
     use crate::entry::succeeded;
+
+    /// Otherwise the errors of a member without a leader would hold the client, if they arrive in pieces.
+    #[test]
+    fn only_a_part_of_a_large_result_gives_a_member_more_time() {
+        for (arrived_bytes, gets_more_time) in [(100, false), (1_000, true)] {
+            let (mut link, mut outcomes) = (Link::new(1, vec!["member".into()]), Vec::new());
+            link.advance(Time(0), true, &mut outcomes);
+            link.received(Time(0), &wire::welcome_frame(&Welcome::default()), &mut outcomes);
+            link.send(Time(0), 0, Request::Position, Time(u64::MAX));
+            let expires_at = link.deadline(false);
+
+            let mut answer = Vec::new();
+            Frame::put(&mut answer, 0, |out| out.put_bytes(0, arrived_bytes));
+            link.received(Time(WAIT_US), &answer[..arrived_bytes], &mut outcomes);
+            assert_eq!(link.deadline(false) > expires_at, gets_more_time);
+        }
+    }
 
     /// Otherwise slow probes would occupy a member's places for requests all the time.
     #[test]
