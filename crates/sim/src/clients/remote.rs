@@ -386,6 +386,10 @@ impl RemoteClients<'_> {
         if wanted.as_ref().map(|it| it.0) != client.connection.map(|it| it.0) {
             self.hang_up(cluster, streams, index);
             let Some((number, address)) = wanted else { return };
+            let group = self.ports.group;
+            cluster.log(|| {
+                format!("remote client {index} of group {} connects to {address}", group.0)
+            });
             self.connections += 1;
             let pipe = Pipe { client: index, number: self.connections, busy_until: Some(0) };
             let process = if cluster.has_hosts() {
