@@ -17,7 +17,7 @@ use std::process::ExitCode;
 pub(crate) enum Failure {
     /// An error, or the request was refused. The message names the cause and the remedy.
     Failed(String),
-    /// The cluster refuses a change of members for now, because too few of them have been connected for long enough.
+    /// The cluster refuses a change of members until enough of them have been connected for long enough.
     Unhealthy(String),
     /// The command line is invalid, or asks for the help or the version.
     Usage(clap::Error),

@@ -252,7 +252,7 @@ enum Cut {
     FromPeer,
 }
 
-/// What a member says about its link to a running peer.
+/// A member's report on its link to a running peer.
 struct LinkReport<'a> {
     reporter: &'a Member,
     /// The facts of the reporter.

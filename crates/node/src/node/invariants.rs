@@ -1,4 +1,4 @@
-//! What holds between two events of a node. The simulator and the tests check it, and a real member does not.
+//! The invariants of a node between two events. The simulator and the tests check them, and a real member does not.
 
 use crate::node::Node;
 

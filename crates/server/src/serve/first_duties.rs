@@ -1,4 +1,4 @@
-//! What a member does once after each start, as soon as it has the current state.
+//! The work that a member does once after each start, as soon as it has the current state.
 
 use super::ignored::ignored_options;
 use super::moved::publish_new_address;

@@ -1,4 +1,4 @@
-//! Which of the clusters that the members offer a waiting member joins.
+//! The choice of the cluster that a waiting member joins.
 
 use super::{Offer, Peer, View, is_majority};
 use crate::guard::Guard;

@@ -34,7 +34,7 @@ pub enum Step {
     Join(Successor),
 }
 
-/// What a member has decided to promise. It becomes a [`Step`] once etcd is locked out.
+/// The promise that a member has decided on. It becomes a [`Step`] once etcd is locked out.
 enum Decision {
     Join(Successor),
     Vote { candidate: u64, term: u64 },

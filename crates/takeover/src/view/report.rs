@@ -1,4 +1,4 @@
-//! What the members tell each other about themselves.
+//! The reports that the members exchange about themselves.
 
 use crate::files::Promise;
 use crate::guard::Guard;
