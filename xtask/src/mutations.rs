@@ -72,34 +72,24 @@ struct SourceMutation {
     find: String,
     replace: String,
     test: String,
-    /// The file of the simulator's tests that contains `test`. `None`: it is a unit test of `node`,
-    /// or of `host` if that package is mutated.
+    /// The file of the simulator's tests that contains `test`. `None`: it is a test of `node`,
+    /// or of `raft` or `host` if that package is mutated.
     simulation: Option<String>,
 }
 
 impl SourceMutation {
     fn named_test(&self) -> NamedTest<'_> {
-        let name = &self.test;
-        match &self.simulation {
-            Some(_) => NamedTest {
-                name,
-                package: "driftless-sim",
-                folder: "crates/sim",
-                target: vec!["--test".to_owned(), "all".to_owned()],
-            },
-            None if self.file.starts_with("crates/host/") => NamedTest {
-                name,
-                package: "driftless-host",
-                folder: "crates/host",
-                target: vec!["--lib".to_owned()],
-            },
-            None => NamedTest {
-                name,
-                package: "driftless-node",
-                folder: "crates/node",
-                target: vec!["--lib".to_owned()],
-            },
-        }
+        let (package, folder, target): (_, _, &[&str]) = if self.simulation.is_some() {
+            ("driftless-sim", "crates/sim", &["--test", "all"])
+        } else if self.file.starts_with("crates/raft/") {
+            ("driftless-raft", "crates/raft", &["--test", "all"])
+        } else if self.file.starts_with("crates/host/") {
+            ("driftless-host", "crates/host", &["--lib"])
+        } else {
+            ("driftless-node", "crates/node", &["--lib"])
+        };
+        let target = target.iter().map(ToString::to_string).collect();
+        NamedTest { name: &self.test, package, folder, target }
     }
 }
 
