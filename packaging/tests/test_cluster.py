@@ -1,4 +1,7 @@
-"""Three machines, which are installed, restarted, upgraded and restored by the commands of the manual."""
+"""Three machines, which are installed, restarted, upgraded and restored by the commands of the manual.
+
+No acknowledged write may be lost, and a wrong CA must end a rolling restart.
+"""
 
 import itertools
 import json

@@ -1,4 +1,7 @@
-"""The commands of statefulset.md, on the API server and the controllers of Kubernetes, with a real registry."""
+"""The commands of statefulset.md, on the API server and the controllers of Kubernetes, with a real registry.
+
+The pods must meet the `restricted` security standard.
+"""
 
 import json
 import os

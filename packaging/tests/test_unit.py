@@ -1,4 +1,7 @@
-"""One machine: the life of the package, and what its unit permits."""
+"""One machine: the life of the package, and what its unit permits.
+
+`systemd-analyze verify` must have no warning.
+"""
 
 import shutil
 

@@ -18,7 +18,8 @@ import (
 // sessionTTL is in seconds. No fault lasts as long, so no session may expire.
 const sessionTTL = 12
 
-// TestFaults uses mutexes, elections and leases while members are killed, suspended and restarted.
+// TestFaults uses mutexes, elections and leases while members are killed, suspended and restarted, also with TLS.
+// Owners must exclude each other and have increasing revisions. No session may expire while its client runs.
 func TestFaults(t *testing.T) {
 	for _, secure := range []bool{false, true} {
 		t.Run(transport(secure), func(t *testing.T) {

@@ -18,8 +18,14 @@ var (
 
 // TestClientsTogether runs ordinary clients beside a lasting fault, a demanding neighbour, both or neither.
 //
+// The clients are writers, readers, watchers, and live and dead holders of leases and locks, with gRPC and JSON. The
+// faults are simulated slow syncs and slow peer links, and a dead, suspended or throttled member. The neighbours have
+// many watches or leases, read lists slowly or never, flood a member with writes, or cancel their calls. Without
+// -seeds, the test runs two fixed scenarios: syncs of 1.5 s, and 900 watches on one stream.
+//
 // The test fails if a kind of client fails with the program and succeeds with etcd, in each run of a scenario. A
-// violation of safety, such as a lock with two holders, fails the test at once. The log has every difference.
+// violation of safety fails the test at once: a lock with two holders, a lease that ends early, a stale read, a skipped
+// event, or a write that is executed twice. The log has every difference, in both directions.
 func TestClientsTogether(t *testing.T) {
 	requireEtcd(t)
 	requireSimulatedDisks(t)

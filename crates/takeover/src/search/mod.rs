@@ -1,5 +1,12 @@
 //! Explores the takeover and the rollback with an operator who may do anything at any moment.
 //!
+//! The operator starts either program, kills it, hands a member back, adds or removes a member, cuts a link in one
+//! direction, loses a disk, or brings back old files. Once in a run, the operator forks the history: with `etcdutl snapshot
+//! restore`, with a restore under a label and its undo, with copies of the directories, or with `--force-new-cluster`.
+//!
+//! The searches start from each stage of a migration, and from the directories that release 0.1.3 can leave. They must
+//! find the known bugs in the decisions of that release. A walk has 100 steps for each member.
+//!
 //! `world.rs` has the model and its invariants, and `forks.rs` the second history. From each state, `operator.rs` checks
 //! that the commands in the messages lead out of it.
 
