@@ -383,6 +383,7 @@ impl<D: Disk> Log<D> {
         let active = self.segments.back_mut().expect("there is always an active segment");
         let written = active.file.write_at(buffer, offset);
         self.buffer.truncate(end);
+        // The caller poisons the log, unless the disk is full and the write can be rolled back.
         written?;
 
         if let Err(error) = active.file.sync()

@@ -254,7 +254,7 @@ impl Backend for Handle<Store> {
 
 /// Retries a request until `deadline` while the member has too many in progress. A request
 /// that is refused for this reason had no effect. So a client that sends many requests at once
-/// gets its answers later. `request` also returns when the node answered.
+/// gets its answers later. `request` also returns the time of the node's answer.
 async fn while_busy<
     T,
     F: Future<Output = (Result<T, RequestError>, Option<std::time::Instant>)>,

@@ -350,7 +350,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     }
 
     /// Lets the node handle the batch, and executes its actions. The results of the log and of the state machine
-    /// are further events, so this repeats until none is left, or other tasks need the thread.
+    /// are further events, so this repeats until none is left, or `APPLY_TIME_MAX` has passed.
     fn finish_turn(&mut self) -> Turn {
         let began = Instant::now();
         let stop = loop {

@@ -194,6 +194,7 @@ impl StoreState {
                 }
             });
         }
+        // The caller sets the revision of the outermost transaction. Nested ones keep 0, as in etcd.
         TxnResponse { revision: 0, succeeded, responses }
     }
 

@@ -210,6 +210,7 @@ impl Node {
         self.replication.notices.entries_sent(to, term, head.round, moment.now);
         let is_behind = first <= head.leader_commit || self.is_probed(to);
         if is_behind {
+            // A backlog travels in small frames, so that none takes an election timeout to arrive.
             return self.send_backlog(&permission, &entries.to_entries(), actions);
         }
 

@@ -165,7 +165,7 @@ impl Node {
         self.report_refusal(moment.now, actions);
 
         self.flush_requests(moment, actions);
-        self.take_turns(moment.now, actions);
+        self.take_snapshot_turns(moment.now, actions);
 
         // The timers come last, because they depend on what still waits.
         self.review_leadership(moment, actions);
@@ -361,8 +361,9 @@ impl Node {
         }
     }
 
-    /// If the members or their addresses may have changed, records them and adapts the links. If this member was
-    /// removed, it stops after a grace period, in which the others can receive its last messages.
+    /// If the members or their addresses may have changed, stores them and adapts the links. A leader also proposes
+    /// the missing ones. If this member was removed, it stops after a grace period, in which the others can receive
+    /// its last messages.
     fn follow_membership(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let now = moment.now;
         let is_outdated = self.peers.take_due();

@@ -49,8 +49,8 @@ impl Node {
         while self.propose_some(moment, actions) {}
     }
 
-    /// Makes one proposal from the waiting entries. Returns whether the proposal has reached its
-    /// maximum size, in which case more entries may be waiting.
+    /// Makes one proposal from the waiting entries. Returns whether it was accepted with the maximum
+    /// number of this member's own commands, in which case more may be waiting.
     fn propose_some(&mut self, moment: Moment, actions: &mut Vec<Action>) -> bool {
         let has_work = !self.requests.forwarded.is_empty()
             || self.requests.proposals.is_waiting()
@@ -68,10 +68,10 @@ impl Node {
             return false;
         }
 
-        // The entries that still wait afterwards did not fit.
         let tick = self.tick_need(moment.now, is_out_of_space);
         let proposal = self.take_proposal(moment, tick, is_out_of_space);
         let is_tick_waiting = tick == TickNeed::ForTimer && !proposal.has_tick;
+        // Entries that still wait may need more log space.
         self.claim_space(tick.bytes(), is_tick_waiting, actions);
         if proposal.entries.is_empty() {
             return false;

@@ -25,7 +25,7 @@ impl Node {
     }
 
     /// Tells the voters whether this member waits or saves, and begins its snapshot in its turn.
-    pub(super) fn take_turns(&mut self, now: Time, actions: &mut Vec<Action>) {
+    pub(super) fn take_snapshot_turns(&mut self, now: Time, actions: &mut Vec<Action>) {
         let claim = if self.snapshots.is_saving() {
             SnapshotClaim::Saving
         } else if self.takes_turns()

@@ -93,10 +93,10 @@ impl<B: Backend> Services<B> {
             Unary::LeaseTimeToLive => {
                 let request = decode(message)?;
                 let read = move |call| encoded(leases.lease_time_to_live(store, request, call));
-                self.read(call, read).await
+                self.repeatable_reply(call, read).await
             }
             Unary::LeaseLeases => {
-                self.read(call, |call| encoded(leases.lease_leases(store, call))).await
+                self.repeatable_reply(call, |call| encoded(leases.lease_leases(store, call))).await
             }
             Unary::MemberList => framed(cluster.member_list(decode(message)?, call)).await,
             Unary::MemberAdd => framed(cluster.member_add(store, decode(message)?, call)).await,
@@ -124,13 +124,14 @@ impl<B: Backend> Services<B> {
             Unary::Proclaim => framed(self.locks(token).proclaim(decode(message)?, call)).await,
             Unary::Leader => {
                 let (locks, request) = (self.locks(token), decode::<pb::LeaderRequest>(message)?);
-                self.read(call, |call| encoded(locks.leader(request.clone(), call))).await
+                self.repeatable_reply(call, |call| encoded(locks.leader(request.clone(), call)))
+                    .await
             }
             Unary::Resign => framed(self.locks(token).resign(decode(message)?, call)).await,
             Unary::UserGet | Unary::UserList | Unary::RoleGet | Unary::RoleList => {
                 let read =
                     |call| auth.answer_auth(store, method, message.clone(), connection, call);
-                self.read(call, read).await
+                self.repeatable_reply(call, read).await
             }
             Unary::AuthEnable
             | Unary::AuthDisable
@@ -152,8 +153,9 @@ impl<B: Backend> Services<B> {
         }
     }
 
-    /// Runs the handler of a call that changes nothing, and may have a large response.
-    fn read<'a, F: Future<Output = Result<Bytes, Status>> + Send>(
+    /// Runs the handler of a call that changes nothing, and may have a large response. The member may drop that
+    /// response to free memory, and then runs the handler again.
+    fn repeatable_reply<'a, F: Future<Output = Result<Bytes, Status>> + Send>(
         &'a self,
         call: Call,
         handler: impl Fn(Call) -> F + Send + Sync + 'a,
@@ -175,6 +177,7 @@ impl<B: Backend> Services<B> {
     ) -> Result<(), Status> {
         let requirement = requirement(method, &Bytes::new());
         let (member, token) = (self.member(), token.as_ref());
+        // New streams of watches and renewals do not wait for a leader, like those that are already open.
         if requirement != Requirement::KeysOfMessages {
             member.wait_for_leader(call).await?;
         }
@@ -201,7 +204,6 @@ impl<B: Backend> Services<B> {
         let MemberServices { kv, watches, leases, maintenance, health, .. } = self.shared();
         let credentials = self.credentials(token);
         match Streaming::of(method).ok_or_else(|| unimplemented(method))? {
-            // A watch is served while it waits for a leader, like one that is already open.
             Streaming::Watch => {
                 watches.watch(requests, self.recipient(responses), call, credentials).await
             }
@@ -280,7 +282,7 @@ impl<B: Backend> InnerCalls for ClientCalls<B> {
     }
 }
 
-/// The calls that a learner supports in etcd, and health checks.
+/// The calls that a learner supports in etcd, our own `Load`, and health checks.
 fn serves_as_learner(method: Method, message: &Bytes) -> bool {
     match method {
         Method::Status

@@ -152,7 +152,8 @@ impl<B: Backend> Kv<B> {
         Ok(Reply::Range(Box::new(body)))
     }
 
-    /// The framed response to a range, built at once. Another order needs that.
+    /// The framed response to a range, built at once. Used if the range is not in ascending key order, or if its
+    /// request is too large to keep.
     async fn whole_range(
         &self,
         store: &Reader,

@@ -137,8 +137,7 @@ struct Watcher {
 }
 
 impl Hub {
-    /// Creates a hub for a member's store. It runs as a task of the current runtime until its
-    /// last clone is dropped.
+    /// Creates a hub for a member's store. `start_hub` spawns its dispatcher.
     pub(super) fn new<B: Backend>(
         backend: &B,
         metrics: &Arc<Metrics>,

@@ -260,6 +260,7 @@ where
         Ok(false)
     }
 
+    /// Processes frames until the turn ends, and keeps the remaining bytes, which may include whole frames.
     fn process_input(&mut self, bytes: &[u8]) {
         if self.partial.is_empty() {
             let rest = self.process_frames(bytes);
