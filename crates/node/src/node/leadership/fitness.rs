@@ -45,15 +45,12 @@ impl Node {
             self.slow_apply.observe_disk(now, is_stalled);
         }
 
-        // Without the disk of this member, the others need a quorum of their own to elect a leader.
+        // Without the disk of this member, the others need a quorum of their own to elect a leader. A nearly full
+        // voter counts too. If any quorum has free space, it shares a member with this one, which is the better successor.
         let raft = &self.raft;
-        let space = &self.storage.space;
         let gives_up = self.storage.stalls.gives_up(now, raft.role(), |index| {
             raft.membership().is_quorum(|id| {
-                space.has_space_to_lead(now, id)
-                    && raft
-                        .followers()
-                        .any(|(of, progress)| of == id && progress.match_index() >= index)
+                raft.followers().any(|(of, progress)| of == id && progress.match_index() >= index)
             })
         });
         if gives_up && raft.role() == Role::Leader {
