@@ -7,6 +7,7 @@
 use crate::node::Node;
 use crate::port::Action;
 use driftless_raft::internal::{DriverInput, answered_round, inform};
+use driftless_raft::progress::Flow;
 use driftless_raft::{Index, Input, Moment, NodeId, Role, Term, Time};
 
 /// A leader steps down after this many election timeouts without progress.
@@ -170,8 +171,9 @@ impl Node {
     fn judge(&self, now: Time, id: NodeId, standstill: &Standstill) -> Option<Voter> {
         let (_, progress) = self.raft.followers().find(|(of, _)| *of == id)?;
         let first_lacking = progress.match_index().max(self.raft.commit_index()).next();
-        let waits_for_leader =
-            self.has_hung_disk(standstill) && progress.next_index() <= first_lacking;
+        let is_unsent =
+            progress.next_index() <= first_lacking || matches!(progress.flow(), Flow::Snapshot(_));
+        let waits_for_leader = self.has_hung_disk(standstill) && is_unsent;
 
         Some(if progress.match_index() >= standstill.awaited {
             Voter::Works

@@ -209,6 +209,7 @@ pub(super) fn snapshot_job(member: &mut TestMember, job: SnapshotJob) -> Option<
             member.loads += 1;
             SnapshotDone::Loaded { result: Ok(Some(sidecar.clone())) }
         }
+        SnapshotJob::ReadChunk { .. } if member.stalled.is_some() => return None,
         SnapshotJob::ReadChunk { to, .. } if member.snapshot_damaged => {
             SnapshotDone::Chunk { to, result: Err("it is damaged".into()) }
         }
