@@ -45,6 +45,8 @@ pub(super) struct Leadership {
 struct Attempts {
     since: Time,
     next_at: Time,
+    /// Since when the leader has had no reason to hand over.
+    fit_since: Option<Time>,
 }
 
 impl Node {
@@ -60,13 +62,17 @@ impl Node {
             self.leadership.has_handed_over = false;
         }
 
+        self.end_attempts_if_recovered(moment.now);
         match unfit {
-            Some(cause @ (Unfit::StateDiffers | Unfit::DiskFull | Unfit::LoadingSnapshot))
-                if self.raft.role() == Role::Leader =>
-            {
+            _ if self.raft.role() != Role::Leader => self.leadership.attempts = None,
+            Some(cause @ (Unfit::StateDiffers | Unfit::DiskFull | Unfit::LoadingSnapshot)) => {
                 self.hand_over_when_due(moment, cause, actions);
             }
-            _ => self.leadership.attempts = None,
+            _ => {
+                if let Some(attempts) = &mut self.leadership.attempts {
+                    attempts.fit_since.get_or_insert(moment.now);
+                }
+            }
         }
         self.update_abstention(moment, actions);
         self.check_backstop(moment, actions);
@@ -87,12 +93,22 @@ impl Node {
         tried_us < 2 * self.hand_over_us() && self.fit_successor(now).is_some()
     }
 
+    /// A leader has recovered once it has been fit for an election timeout. If only a large command does not fit into
+    /// its log, the disk is reported as full and as free in turn, which must not restart the wait for the hand-over.
+    fn end_attempts_if_recovered(&mut self, now: Time) {
+        let timeout_us = self.options.raft.election_timeout_us;
+        self.leadership.attempts.take_if(|attempts| {
+            attempts.fit_since.is_some_and(|since| now.since(since) >= timeout_us)
+        });
+    }
+
     fn hand_over_when_due(&mut self, moment: Moment, cause: Unfit, actions: &mut Vec<Action>) {
         // Within an election timeout, the other members announce whether they have the same problem.
         let now = moment.now;
-        let first =
-            Attempts { since: now, next_at: now.after(self.options.raft.election_timeout_us) };
-        let attempts = *self.leadership.attempts.get_or_insert(first);
+        let next_at = now.after(self.options.raft.election_timeout_us);
+        let first = Attempts { since: now, next_at, fit_since: None };
+        let attempts = Attempts { fit_since: None, ..self.leadership.attempts.unwrap_or(first) };
+        self.leadership.attempts = Some(attempts);
         if now < attempts.next_at {
             return;
         }

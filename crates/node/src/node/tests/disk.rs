@@ -258,6 +258,22 @@ fn a_leader_with_a_full_disk_hands_over_to_a_member_with_space() {
     assert!(full_disks(&cluster, full).members.contains(&NodeId(full)), "it is still full");
 }
 
+/// The log reports a full disk when a large command does not fit, and free space again after its next job.
+#[test]
+fn a_leader_hands_over_if_its_disk_is_full_again_and_again_but_not_for_rare_moments() {
+    for (pause_us, hands_over) in [(50_000, true), (1_500_000, false)] {
+        let mut cluster = elected(3, options);
+        let leader = cluster.leader();
+        for _ in 0..20 {
+            set_room(&mut cluster, [leader], NEARLY_FULL);
+            cluster.advance(100_000);
+            set_room(&mut cluster, [leader], AMPLE);
+            cluster.advance(pause_us);
+        }
+        assert_eq!(cluster.leader() != leader, hands_over);
+    }
+}
+
 /// A successor that is cut off looks like one whose disk is slow.
 #[test]
 fn a_full_member_gives_its_successor_time_and_then_campaigns_again() {
