@@ -116,7 +116,7 @@ impl PortMember for Member<'_> {
     }
 
     fn client_address(&self, _: &str) -> String {
-        host_of(self.id).to_string()
+        host_of(self.id).0.to_string()
     }
 
     fn admit(&self, command: Bytes, origin: Origin) -> Result<Admitted, CallError> {
