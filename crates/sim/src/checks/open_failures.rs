@@ -4,7 +4,8 @@
 use crate::checks::service::works;
 use crate::cluster::Cluster;
 use crate::stall::Stall;
-use driftless_node::raft::{GroupId, NodeId, Position};
+use driftless_node::raft::internal::may_vote;
+use driftless_node::raft::{GroupId, NodeId, Position, Raft};
 
 /// This many terms without a commit show that the members elect leaders, but lose them again.
 const SHORT_TERMS_MIN: u64 = 5;
@@ -39,4 +40,26 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     } else {
         Stall::Service
     }
+}
+
+/// The kind of the failure if the members of `group` with intact data are no quorum.
+pub(crate) fn quorum_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
+    let members: Vec<&Raft> = cluster.replicas(group).map(|(_, node)| node.raft()).collect();
+    let lost_disks = members.iter().filter(|member| !may_vote(member)).count();
+    if lost_disks > 1 && members.iter().any(|member| has_missed_promotion(member, &members)) {
+        Stall::MissedPromotion
+    } else {
+        Stall::Majority
+    }
+}
+
+/// Whether `member` knows of its re-admission, but only `others` know that it is a voter again.
+fn has_missed_promotion(member: &Raft, others: &[&Raft]) -> bool {
+    let id = member.id();
+    let Some(incarnation) = member.membership().readmitted.get(&id) else { return false };
+    let counts_member = |other: &&Raft| {
+        let membership = other.membership();
+        membership.is_voter(id) && membership.readmitted.get(&id) == Some(incarnation)
+    };
+    !may_vote(member) && others.iter().any(counts_member)
 }

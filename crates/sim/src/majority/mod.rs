@@ -10,6 +10,7 @@ mod outsiders;
 mod quorum;
 
 use crate::checks::hosted_groups::describe_group;
+use crate::checks::open_failures::quorum_stall;
 use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
 use crate::describe::list;
@@ -205,9 +206,10 @@ impl HealthyMajority {
     fn probe(&self, system: &mut System<'_>, group: GroupId, since: WorldTime) -> Condition {
         let System { cluster, clients, operator } = system;
         let voters = healthy_voters(cluster, group, &self.healthy);
-        require(!voters.is_empty(), Stall::Majority, || {
-            format!("group {} lacks voters.{}", group.0, describe_group(cluster, group))
-        })?;
+        if voters.is_empty() {
+            let why = format!("group {} lacks voters.{}", group.0, describe_group(cluster, group));
+            return Err(quorum_stall(cluster, group).because(why));
+        }
 
         // One voter at a time, because the requests at another voter could reveal a fault to the leader.
         for voter in voters {
