@@ -44,6 +44,8 @@ pub(crate) struct HealthyMajority {
     /// The groups that must serve.
     groups: Vec<GroupId>,
     has_restarted: bool,
+    /// How long the healthy members were no quorum, because a change of members had overtaken their choice.
+    outage_us: u64,
 }
 
 #[derive(Default)]
@@ -173,8 +175,11 @@ impl HealthyMajority {
     fn check_service(&mut self, system: &mut System<'_>, since: WorldTime) -> Result<u64, Breach> {
         let timeout_us = system.cluster.plan.election_timeout_us;
         let mut served = Ok(());
+        let mut have_voters_served = true;
         for &group in &self.groups {
-            served = served.and(self.probe(system, group, since));
+            let by_voters = self.probe_voters(system, group, since);
+            have_voters_served &= by_voters.is_ok();
+            served = served.and(by_voters.and_then(|()| probe_typed_clients(system, group, since)));
         }
         let Err(why) = served else {
             if !self.has_restarted {
@@ -185,7 +190,11 @@ impl HealthyMajority {
             self.stage = LaggingLearner::draw(system).map_or(Stage::Ended, Stage::Learner);
             return Ok(0);
         };
-        if system.cluster.now - since < SERVICE_TIMEOUTS * timeout_us {
+
+        // A typed client doubles its wait during an outage, so it may stay as long again with a former leader.
+        let backoff_us = if have_voters_served { self.outage_us } else { 0 };
+        let waited_us = system.cluster.now - since;
+        if waited_us < SERVICE_TIMEOUTS * timeout_us + backoff_us {
             return Ok(CHECK_US);
         }
 
@@ -198,12 +207,13 @@ impl HealthyMajority {
             system.cluster.lasting,
             list(&self.healthy)
         );
+        self.outage_us += waited_us;
         self.stage = Stage::Serving(system.cluster.now);
         Ok(0)
     }
 
-    /// Whether `group` has served its clients since this time. Sends the requests that are missing.
-    fn probe(&self, system: &mut System<'_>, group: GroupId, since: WorldTime) -> Condition {
+    /// Whether each healthy voter of `group` has served since this time. Sends the requests that are missing.
+    fn probe_voters(&self, system: &mut System<'_>, group: GroupId, since: WorldTime) -> Condition {
         let System { cluster, clients, operator } = system;
         let voters = healthy_voters(cluster, group, &self.healthy);
         if voters.is_empty() {
@@ -224,11 +234,15 @@ impl HealthyMajority {
                 format!("{name} does not answer.{}", describe_group(cluster, group))
             })?;
         }
-        require(clients.probe_remotely(group, since), Stall::Majority, || {
-            let members = describe_group(cluster, group);
-            format!("a typed client of group {} gets no answer.{members}", group.0)
-        })
+        Ok(())
     }
+}
+
+fn probe_typed_clients(system: &mut System<'_>, group: GroupId, since: WorldTime) -> Condition {
+    require(system.clients.probe_remotely(group, since), Stall::Majority, || {
+        let members = describe_group(&system.cluster, group);
+        format!("a typed client of group {} gets no answer.{members}", group.0)
+    })
 }
 
 fn leading_process(cluster: &Cluster<'_>, group: GroupId) -> Option<NodeId> {
