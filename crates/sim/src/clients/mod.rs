@@ -337,6 +337,12 @@ impl<'a> Clients<'a> {
         remote.is_none_or(|remote| remote.probe(since))
     }
 
+    /// When a remote client last got new addresses, because it knew no healthy voter.
+    pub(crate) fn readdressed_at(&self) -> WorldTime {
+        let remotes = self.groups.values().filter_map(|clients| clients.remote.as_ref());
+        remotes.map(|remote| remote.readdressed_at).max().unwrap_or(0)
+    }
+
     fn group(&mut self, group: GroupId) -> &mut GroupClients<'a> {
         self.groups.get_mut(&group).expect("the group has clients")
     }

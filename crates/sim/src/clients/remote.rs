@@ -39,6 +39,8 @@ pub(super) struct RemoteClients<'a> {
     /// The last step whose reply a client has got.
     acknowledged: u64,
     connections: u64,
+    /// When a client last got new addresses, because it knew no healthy voter.
+    pub(super) readdressed_at: WorldTime,
     /// Whether a commit can take longer than a session lasts. Each session may then end before its first call.
     are_sessions_too_short: bool,
     /// Whether the clients need more sessions than the cluster keeps. A session may then end while its call waits.
@@ -164,6 +166,7 @@ impl<'a> RemoteClients<'a> {
             ids: Vec::new(),
             acknowledged: 0,
             connections: 0,
+            readdressed_at: 0,
             are_sessions_too_short,
             are_sessions_too_few,
         }
@@ -208,6 +211,7 @@ impl RemoteClients<'_> {
                 client.submit(Time(cluster.now), wish, PROBE_TIMEOUT_US, self.acknowledged);
             }
         } else if client.calls.is_empty() {
+            self.readdressed_at = cluster.now;
             self.restart(cluster, streams, index);
         }
     }

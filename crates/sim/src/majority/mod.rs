@@ -191,10 +191,9 @@ impl HealthyMajority {
             return Ok(0);
         };
 
-        // A typed client doubles its wait during an outage, so it may stay as long again with a former leader.
-        let backoff_us = if have_voters_served { self.outage_us } else { 0 };
+        let extra_us = if have_voters_served { self.typed_delay_us(system, since) } else { 0 };
         let waited_us = system.cluster.now - since;
-        if waited_us < SERVICE_TIMEOUTS * timeout_us + backoff_us {
+        if waited_us < SERVICE_TIMEOUTS * timeout_us + extra_us {
             return Ok(CHECK_US);
         }
 
@@ -210,6 +209,12 @@ impl HealthyMajority {
         self.outage_us += waited_us;
         self.stage = Stage::Serving(system.cluster.now);
         Ok(0)
+    }
+
+    /// The time that does not count for typed clients. A client cannot be served before it has the address of a healthy
+    /// voter. It also doubles its wait during an outage, so it may stay as long again with a former leader.
+    fn typed_delay_us(&self, system: &System<'_>, since: WorldTime) -> u64 {
+        system.clients.readdressed_at().saturating_sub(since) + self.outage_us
     }
 
     /// Whether each healthy voter of `group` has served since this time. Sends the requests that are missing.
