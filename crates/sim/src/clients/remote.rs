@@ -85,8 +85,8 @@ impl RemoteClient {
     fn new(cluster: &Cluster<'_>, streams: &Streams, group: GroupId, index: usize) -> Self {
         let caller = if cluster.has_hosts() {
             streams.caller(index, group)
-        } else if cluster.phase >= Phase::Outage {
-            // These calls have a deadline, and each process that was never added would delay the caller.
+        } else if cluster.phase >= Phase::Converging {
+            // The last calls have a deadline. A caller doubles its wait at each process that was never added.
             Caller::new(CLUSTER, cluster.committed.iter().map(|id| id.0.to_string()).collect())
         } else {
             Caller::new(CLUSTER, cluster.members.keys().map(|id| id.0.to_string()).collect())

@@ -31,6 +31,8 @@ use std::collections::BTreeSet;
 /// The healthy voters must serve within this many election timeouts. The simulated logs are so short that this
 /// includes the time to catch up.
 const SERVICE_TIMEOUTS: u64 = 15;
+/// A typed client leaves a process without a leader after this time.
+const CLIENT_FAILOVER_US: u64 = 2_000_000;
 /// The time between two checks.
 const CHECK_US: u64 = 100_000;
 /// A healed host gets this time to start its members, before the next host is healed.
@@ -212,9 +214,15 @@ impl HealthyMajority {
     }
 
     /// The time that does not count for typed clients. A client cannot be served before it has the address of a healthy
-    /// voter. It also doubles its wait during an outage, so it may stay as long again with a former leader.
+    /// voter. It also doubles its wait during an outage, so it may stay as long again with a former leader. And its
+    /// addresses include processes that were never added, each of which it tries.
     fn typed_delay_us(&self, system: &System<'_>, since: WorldTime) -> u64 {
-        system.clients.readdressed_at().saturating_sub(since) + self.outage_us
+        let System { cluster, clients, .. } = system;
+        let running = cluster.members.values().filter(|process| process.running.is_some());
+        let strangers = running.filter(|process| !cluster.committed.contains(process.id)).count();
+
+        let unaddressed_us = clients.readdressed_at().saturating_sub(since);
+        unaddressed_us + self.outage_us + strangers as u64 * CLIENT_FAILOVER_US
     }
 
     /// Whether each healthy voter of `group` has served since this time. Sends the requests that are missing.
