@@ -12,7 +12,7 @@ pub(super) struct Route {
     learnt: Vec<(u64, String)>,
     /// The address that was tried last.
     last: Option<String>,
-    /// The member of the previous connection. Followers may not know yet that it has failed.
+    /// The last member that the client has used and that knew a leader. Followers may not know yet that it has failed.
     left: Option<u64>,
     /// The addresses that remain in this round.
     round: VecDeque<String>,
@@ -89,7 +89,9 @@ impl Route {
             return false;
         }
         self.is_doubtful = leader.is_none() && welcome.leader != Some(welcome.member);
-        self.left = Some(welcome.member);
+        if welcome.leader.is_some() {
+            self.left = Some(welcome.member);
+        }
         self.end_choice();
         true
     }
@@ -139,6 +141,25 @@ fn without_scheme(address: &str) -> &str {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Leader 3 applies nothing, member 1 is cut off from it, and only member 2 can serve.
+    #[test]
+    fn a_member_without_a_leader_does_not_make_the_client_return_to_a_failed_leader() {
+        let members: Vec<(u64, String)> = (1..=3).map(|id| (id, id.to_string())).collect();
+        let mut route = Route::new(["3", "1", "2"].map(str::to_owned).into());
+
+        let mut used = Vec::new();
+        while used.len() < 3 {
+            let member = route.next().unwrap().0.parse().unwrap();
+            let leader = (member != 1).then_some(3);
+            let welcome =
+                Welcome { member, leader, members: members.clone(), ..Welcome::default() };
+            if route.accepts(&welcome) {
+                used.push(member);
+            }
+        }
+        assert_eq!(used, [3, 1, 2]);
+    }
 
     /// Host 4 lacks the group, and only one of the members on the hosts 1 to 3 can serve.
     #[test]
