@@ -21,6 +21,7 @@ use crate::faults::processes::crash;
 use crate::majority::learner::LaggingLearner;
 use crate::majority::quorum::healthy_voters;
 use crate::observer::EventKind;
+use crate::plan::outage::MemberFault;
 use crate::property::{Breach, Check, ensure};
 use crate::stall::Stall;
 use crate::system::System;
@@ -235,8 +236,8 @@ impl HealthyMajority {
         }
 
         // One voter at a time, because the requests at another voter could reveal a fault to the leader.
-        for voter in voters {
-            let replica = receiver_for(cluster, voter);
+        for &voter in &voters {
+            let replica = receiver_for(cluster, voter, &voters);
             let has_served = if cluster.has_hosts() && group == cluster.main_group() {
                 operator.probe_directory(cluster, replica, since)
             } else {
@@ -263,15 +264,22 @@ fn leading_process(cluster: &Cluster<'_>, group: GroupId) -> Option<NodeId> {
 }
 
 /// The replica that must serve the clients of `voter`. Members forward requests only to the leader itself, so the
-/// clients of a voter that is cut off from it use the leader.
-fn receiver_for(cluster: &Cluster<'_>, voter: Replica) -> Replica {
-    let id = voter.process.member;
-    match leading_process(cluster, voter.group) {
-        Some(leader)
-            if cluster.network.is_cut(leader, id) || cluster.network.is_cut(id, leader) =>
-        {
-            cluster.replica_on(leader, voter.group).expect("the leader runs")
-        }
-        _ => voter,
+/// clients of a voter that is cut off from it use the leader. A leader whose state machine hangs still commits, and may
+/// wait long for a successor. Those clients then use one of the other healthy `voters`.
+fn receiver_for(cluster: &Cluster<'_>, voter: Replica, voters: &[Replica]) -> Replica {
+    let Some(leader) = leading_process(cluster, voter.group) else { return voter };
+    let reaches_leader = |replica: &Replica| {
+        let id = replica.process.member;
+        !cluster.network.is_cut(leader, id) && !cluster.network.is_cut(id, leader)
+    };
+    if reaches_leader(&voter) {
+        return voter;
     }
+
+    if cluster.lasting.failed.get(&leader) == Some(&MemberFault::HungMachine)
+        && let Some(other) = voters.iter().find(|other| reaches_leader(other))
+    {
+        return *other;
+    }
+    cluster.replica_on(leader, voter.group).expect("the leader runs")
 }
