@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [default, consensus, processes, clients, compatibility, delivery]
+        part: [default, consensus, simulations, processes, clients, compatibility, delivery]
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     # The tests of the packages start systemd and containers, and need root.
