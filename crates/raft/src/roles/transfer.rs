@@ -104,13 +104,17 @@ impl Leader {
         if context.now() < transfer.deadline {
             return Ok(());
         }
+        let to = transfer.to;
         if transfer.steps_down {
             context.note(|| Note::Resigned { term: server.hard_state.current_term });
             // The transfer may have failed because the leader is cut off.
-            let has_quorum = self.hears_quorum(server, context.now());
-            return Err(if has_quorum { StepDown::Resigned } else { StepDown::QuorumLost });
+            if !self.hears_quorum(server, context.now()) {
+                return Err(StepDown::QuorumLost);
+            }
+            self.successors.retain(|successor| *successor != to);
+            self.name_successor(server, context);
+            return Err(StepDown::Resigned);
         }
-        let to = transfer.to;
         self.transfer = None;
         context.note(|| Note::TransferFailed { to });
         context.effect(Effect::TransferEnded { to, outcome: TransferOutcome::TimedOut });

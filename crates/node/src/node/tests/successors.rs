@@ -5,7 +5,7 @@ use super::disk::{NEARLY_FULL, set_room};
 use super::hung_leader::hang;
 use super::members::named;
 use crate::internal::successors;
-use crate::port::NodeOptions;
+use crate::port::{Answer, NodeOptions};
 use driftless_raft::{Change, NodeId, Time};
 
 const SECOND: u64 = 1_000_000;
@@ -49,6 +49,28 @@ fn a_leader_hands_over_to_the_fit_voter_with_the_best_rank_whatever_the_cause_is
             assert_eq!(cluster.leader(), expected, "fault {row}, cause {column}");
             assert_eq!(cluster.running(expected).status().term, term.next());
         }
+    }
+}
+
+/// The first choice looks fit when the leader gives up. The others would wait for their ranks before they campaign.
+#[test]
+fn a_hung_leader_names_another_successor_if_its_first_choice_hangs_too() {
+    for delay_us in (0..SECOND).step_by(50_000) {
+        let mut cluster = elected(5, |id| {
+            let mut options = named(id);
+            options.raft.election_rank = [0, 1, 15, 15, 15][id.0 as usize - 1];
+            options
+        });
+        hang(&mut cluster, 1);
+        cluster.propose(3, 1, "first");
+        cluster.advance(delay_us);
+        hang(&mut cluster, 2);
+        cluster.propose(3, 2, "second");
+
+        cluster.advance(3 * SECOND);
+        cluster.propose(3, 3, "third");
+        let answer = cluster.answer(3, 3);
+        assert!(matches!(answer, Some(Answer::Applied { .. })), "{delay_us} µs: {answer:?}");
     }
 }
 
