@@ -231,6 +231,8 @@ pub mod internal {
     pub use crate::host::recover_hosts;
     pub use crate::metrics_text::MetricsText;
     pub use crate::operations::leave::successors;
+    pub use crate::storage::disk::create_directory;
+    pub use crate::storage::whole_file::write_durably;
 }
 
 /// The log target of changes of the leader.

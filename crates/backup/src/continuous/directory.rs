@@ -13,13 +13,13 @@ use super::log::{LogHeader, LogReader, LogRecord};
 use crate::BackupError;
 use crate::database::DatabaseFile;
 use crate::error::LogError;
+use driftless::internal::create_directory;
 use driftless_etcd_files::schema;
 use rustix::fs::{FlockOperation, flock};
 use std::cell::Cell;
 use std::ffi::OsStr;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -153,7 +153,7 @@ impl BackupDirectory {
     pub fn reserve(path: &Path) -> Result<File, BackupError> {
         let failed = |error| BackupError::Write { path: path.to_owned(), error };
         // The files contain keys, values and the hashes of passwords.
-        DirBuilder::new().recursive(true).mode(0o700).create(path).map_err(failed)?;
+        create_directory(path).map_err(failed)?;
         let directory = File::open(path).map_err(failed)?;
         match flock(&directory, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(directory),

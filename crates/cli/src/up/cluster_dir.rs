@@ -2,13 +2,14 @@
 
 use super::arguments::UpArguments;
 use crate::failure::{Context, Failure};
+use driftless::internal::{create_directory, write_durably};
 use driftless_torture::process::{LocalMember, is_free};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use std::fs::{DirBuilder, File, OpenOptions};
+use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 /// A locked directory, and the cluster in it.
@@ -57,7 +58,7 @@ impl ClusterDir {
     pub(crate) fn open(arguments: &UpArguments) -> Result<Self, Failure> {
         let directory = &arguments.dir;
         let shown = directory.display();
-        DirBuilder::new().recursive(true).mode(0o700).create(directory).context(format!(
+        create_directory(directory).context(format!(
             "cannot create the directory {shown} (choose another one with --dir)"
         ))?;
         let directory = directory.canonicalize().context(format!("cannot use {shown}"))?;
@@ -275,20 +276,8 @@ fn check_ports(members: &[LocalMember]) -> Result<(), Failure> {
 fn write(directory: &Path, cluster: &Settings) -> Result<(), Failure> {
     let path = directory.join(FILE);
     let shown = path.display();
-    let new_path = directory.join(format!("{FILE}.new"));
-    let attempt = || {
-        let mut file = OpenOptions::new()
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .mode(0o600)
-            .open(&new_path)?;
-        file.write_all(&serde_json::to_vec_pretty(cluster)?)?;
-        file.write_all(b"\n")?;
-        file.sync_all()?;
-        std::fs::rename(&new_path, &path)?;
-        File::open(directory)?.sync_all()
-    };
+    let attempt =
+        || write_durably(&path, (serde_json::to_string_pretty(cluster)? + "\n").as_bytes());
     attempt().context(format!("cannot write {shown}"))
 }
 

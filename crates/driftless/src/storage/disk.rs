@@ -181,7 +181,7 @@ fn files_in(directory: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Creates a directory durably: its parent directories are synced.
-fn create_directory(path: &Path) -> io::Result<()> {
+pub fn create_directory(path: &Path) -> io::Result<()> {
     if path.is_dir() {
         return Ok(());
     }

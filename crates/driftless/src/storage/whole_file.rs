@@ -5,6 +5,11 @@ use std::fs::{self, File};
 use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use std::path::Path;
 
+/// Replaces the small file at `path`. After a power loss, it has its old or its new content. Only its owner can read it.
+pub fn write_durably(path: &Path, content: &[u8]) -> io::Result<()> {
+    write(path, |mut file| file.write_all(content))
+}
+
 /// Lets `write` fill a file under another name, and renames it to `path`. A link at `path` stays, and its target
 /// is replaced.
 pub(crate) fn write(path: &Path, write: impl FnOnce(&File) -> io::Result<()>) -> io::Result<()> {

@@ -2,6 +2,7 @@
 
 use super::disk::{remove, sync};
 use super::{DataDir, MEMBER, checked};
+use driftless::internal::write_durably;
 use driftless_takeover::internal::{History, Position, Successor};
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::{MetadataExt as _, lchown};
@@ -127,7 +128,7 @@ impl DataDir {
         if self.has_released_layout || self.quota() == Some(bytes) {
             return Ok(());
         }
-        fs::write(self.at(QUOTA), format!("{bytes}\n"))
+        write_durably(&self.at(QUOTA), format!("{bytes}\n").as_bytes())
     }
 
     /// To be called for a member without data, whose cluster may be another one.

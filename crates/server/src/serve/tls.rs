@@ -5,11 +5,10 @@ use crate::config::{
     Url,
 };
 use crate::error::ServeError;
+use driftless::internal::{create_directory, write_durably};
 use driftless_tls::{IdentityFiles, Tls, self_signed};
 use std::collections::BTreeSet;
-use std::fs::{DirBuilder, OpenOptions};
-use std::io::{self, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::io;
 use std::path::Path;
 
 /// The certificates of a member. Changed files are loaded while it runs.
@@ -92,16 +91,12 @@ fn load<'a>(
 fn create(files: &IdentityFiles, hosts: &BTreeSet<String>, years: u32) -> io::Result<()> {
     let created = self_signed(hosts.iter().cloned().collect(), years).map_err(io::Error::other)?;
     if let Some(directory) = files.certificate.parent() {
-        DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
+        create_directory(directory)?;
     }
     // After an interruption, the old certificate must not remain beside the new key.
     if files.certificate.exists() {
         std::fs::remove_file(&files.certificate)?;
     }
-    for (path, content) in [(&files.key, created.key), (&files.certificate, created.certificate)] {
-        let mut options = OpenOptions::new();
-        options.write(true).create(true).truncate(true).mode(0o600);
-        options.open(path)?.write_all(content.as_bytes())?;
-    }
-    Ok(())
+    write_durably(&files.key, created.key.as_bytes())?;
+    write_durably(&files.certificate, created.certificate.as_bytes())
 }
