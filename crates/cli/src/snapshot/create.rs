@@ -240,9 +240,10 @@ impl RestoreOptions {
         let refused = |error: Refusal| Failure::new(error.to_string());
         let inventory =
             Inventory::read(&self.member.directory(&self.name), self.wal_dir.as_deref());
-        inventory.map_err(Refusal::from).and_then(|it| it.check_no_log()).map_err(refused)?;
         let _owner = KeepOwner::of(&self.member.directory(&self.name), self.wal_dir.as_deref());
+        // This refusal comes first: if the directory has a member, the log may be its own.
         let target = self.member.reserve(&self.name)?;
+        inventory.map_err(Refusal::from).and_then(|it| it.check_no_log()).map_err(refused)?;
         let backup = load(self.bump_revision, target.directory())?;
         self.member.create(backup, &self.name, &cluster, target)?;
         // If this is interrupted, the first start of the member moves the log.
