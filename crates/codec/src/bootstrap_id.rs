@@ -8,6 +8,8 @@
 //! The upper half of the number is a checksum of the initial members: each of them knows it
 //! from the start. The lower half is random. The first leader writes it to the log, as the
 //! address of a member that does not exist: members of the first release store it and ignore it.
+//!
+//! A restore or a recovery creates a *successor*: a cluster with a new bootstrap ID, which continues an earlier state.
 
 use crate::peer_address::PeerAddress;
 use driftless_raft::{Membership, NodeId};
@@ -15,6 +17,8 @@ use driftless_raft::{Membership, NodeId};
 /// The member ID under which the log stores the bootstrap ID.
 const CLUSTER_ITSELF: NodeId = NodeId(u64::from_le_bytes(*b"founding"));
 const PREFIX: &str = "founding:";
+/// Earlier releases read the sign as a part of the number.
+const SUCCESSOR_PREFIX: &str = "founding:+";
 
 /// Identifies the bootstrap of a cluster. A half that is 0 is unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -75,6 +79,16 @@ impl BootstrapId {
     }
 }
 
+/// The form in which the log of a successor stores its bootstrap ID.
+pub fn successor_address(id: BootstrapId) -> PeerAddress {
+    PeerAddress { node_id: CLUSTER_ITSELF, address: format!("{SUCCESSOR_PREFIX}{:016x}", id.0) }
+}
+
+/// Whether `address` is from [`successor_address`].
+pub fn is_successor_address(address: &str) -> bool {
+    address.starts_with(SUCCESSOR_PREFIX)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -108,5 +122,10 @@ mod tests {
         assert_eq!(BootstrapId::from_address(node_id, &address), Some(id));
         assert_eq!(BootstrapId::from_address(NodeId(1), &address), None);
         assert_eq!(BootstrapId::from_address(node_id, "http://a:1"), None);
+
+        let of_successor = successor_address(id).address;
+        assert_eq!(BootstrapId::from_address(node_id, &of_successor), Some(id));
+        assert!(is_successor_address(&of_successor));
+        assert!(!is_successor_address(&address));
     }
 }

@@ -1,5 +1,6 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
+pub use crate::bootstrap_id::{is_successor_address, successor_address};
 pub use crate::host_frame::{HostFrame, HostHeartbeat};
 pub use crate::peer_message::{ApplyProbe, Fitness, PeerMessage, SnapshotClaim};
 

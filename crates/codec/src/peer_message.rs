@@ -3,19 +3,21 @@
 //! [`PeerFrame`] is released and exhaustive, so later messages are variants of [`PeerMessage`]. A new message gets
 //! its own kind of frame. `PeerFrame` has the kinds 1 to 17, and the kinds of hosts begin at 128.
 //!
-//! Seven messages travel inside other frames. Only this module knows that encoding:
+//! Nine messages travel inside other frames. Only this module knows that encoding:
 //!
 //! | message | frame |
 //! |---|---|
 //! | the two [`ApplyProbe`]s, the three [`SnapshotClaim`]s and [`Fitness`] | a `ChangeAnswer` with a reserved request number |
 //! | [`PeerMessage::DiskFull`] | a `ForwardRefused` without commands |
+//! | [`PeerMessage::Ping`] and [`PeerMessage::Pong`] | an `AskEntries` and a `GiveEntries` for index 0 |
 //!
-//! These seven need no [`Version`](crate::Version), because every release ignores an answer that it does not wait for.
+//! These nine need no [`Version`](crate::Version), because every release ignores an answer that it does not wait for.
+//! The data members of every release answer a request for index 0 at once.
 
-use crate::frame::{ForwardRefusal, FrameError, PeerFrame};
+use crate::frame::{ForwardRefusal, FrameError, PeerFrame, RepairReply};
 use crate::frame_encoding::decode_frame;
 use bytes::Bytes;
-use driftless_raft::{GroupId, Index};
+use driftless_raft::{GroupId, Index, Position};
 
 const APPLY_QUESTION: u64 = u64::from_le_bytes(*b"applied?");
 const APPLY_CONFIRMATION: u64 = u64::from_le_bytes(*b"applied!");
@@ -39,6 +41,10 @@ pub enum PeerMessage {
     DiskFull,
     /// The sender says how well it would lead. That holds until its next such message, or its next link.
     Fitness(Fitness),
+    /// The sender asks whether the receiver's process still runs.
+    Ping(u64),
+    /// The answer to the ping with this number.
+    Pong(u64),
 }
 
 /// How well a member would lead. A member that announces nothing has the default.
@@ -85,6 +91,14 @@ impl PeerMessage {
             Self::Fitness(Fitness { is_unfit, rank }) => {
                 reserved(if *is_unfit { UNFIT } else { FIT }, Index(u64::from(*rank)))
             }
+            Self::Ping(number) => {
+                let first = Position::new(*number, 0);
+                PeerFrame::AskEntries { first, last: Index(0) }.encode(group)
+            }
+            Self::Pong(number) => {
+                let first = Position::new(*number, 0);
+                PeerFrame::GiveEntries { first, given: RepairReply::InSnapshot }.encode(group)
+            }
             Self::DiskFull => {
                 let refusal = ForwardRefusal::DiskFull;
                 PeerFrame::ForwardRefused { refusal, sequences: Vec::new() }.encode(group)
@@ -118,6 +132,12 @@ impl PeerMessage {
                 if sequences.is_empty() =>
             {
                 Self::DiskFull
+            }
+            PeerFrame::AskEntries { first, .. } if first.index == Index(0) => {
+                Self::Ping(first.term.0)
+            }
+            PeerFrame::GiveEntries { first, .. } if first.index == Index(0) => {
+                Self::Pong(first.term.0)
             }
             _ => Self::Frame(frame),
         }

@@ -225,7 +225,8 @@ pub struct Store {
     pub has_alarm: bool,
     /// Whether history is being compacted, by the member or by a client.
     pub is_compacted: bool,
-    /// The members whose states differ from that of the majority.
+    /// The members whose states differ from that of the majority. An ID with the suffix `?` names a member that takes
+    /// no part in the comparisons.
     pub differing: Vec<String>,
     /// Whether the states differ, and no majority agrees.
     pub is_undecided: bool,

@@ -105,11 +105,12 @@ impl ClusterScan {
             return self.known;
         }
         let Self { mut known, founders, commit_index, addresses, .. } = self;
+        let is_in_file = known.founding.is_complete();
         for (index, PeerAddress { node_id, address }) in addresses {
             known.through = index;
             if let Some(founding) = BootstrapId::from_address(node_id, &address) {
-                // An uncommitted entry may still be replaced by another bootstrap.
-                if index <= commit_index && !known.founding.is_complete() {
+                // An uncommitted entry may still be replaced by another bootstrap. After a recovery, the last counts.
+                if index <= commit_index && !is_in_file {
                     known.founding = founding;
                 }
                 continue;

@@ -116,6 +116,7 @@ impl ServeError {
                 StopReason::UnknownIncarnation { .. }
                     | StopReason::OlderDisk { .. }
                     | StopReason::LeaderLacksCommitted { .. }
+                    | StopReason::SecondCluster { .. }
                     | StopReason::OlderProgram { .. }
                     | StopReason::RefusedAsOlder { .. }
             ),
@@ -160,8 +161,14 @@ fn recovery_hint(failure: &NodeFailure) -> &'static str {
             StopReason::UnknownIncarnation { .. } | StopReason::OlderDisk { .. },
         ) => {
             " (if all members were restored, see docs/guides/backup.md#copies-of-all-volumes. If the \
-             others have their current data, run `driftless data set-aside`, and start this member with \
+             others have their current data, and no other process runs as this member, run \
+             `driftless data set-aside`, and start this member with \
              --replace-lost-disk; the leader needs --readmit-lost-disks; see docs/operators/recovery.md)"
+        }
+        NodeFailure::Stopped(StopReason::SecondCluster { .. }) => {
+            " (to return, run `driftless data set-aside`, and start this member with --replace-lost-disk, \
+             --initial-cluster-state existing and all members in --initial-cluster; see \
+             docs/operators/recovery.md)"
         }
         NodeFailure::Stopped(StopReason::LeaderLacksCommitted { .. }) => {
             " (stop all members, and see docs/guides/backup.md#copies-of-all-volumes)"

@@ -34,6 +34,12 @@ const FIND_WRONG_SIDE: &str = "members of two clusters are configured as peers: 
                                status` shows the side that serves; keep the data there \
                                (docs/operators/recovery.md)";
 
+/// For an empty member whose `--initial-cluster` names a member of a running cluster.
+const JOIN_INSTEAD: &str = "to join that cluster, stop this member, and run `driftless data set-aside` here. \
+                            Then run `driftless member add` on the cluster, and start this member \
+                            with the options that it prints. If --initial-cluster is wrong, set the data \
+                            aside too, and correct the option";
+
 /// The hint for a report, if there is one. `readmits`: whether this member runs with
 /// `--readmit-lost-disks`.
 pub(crate) fn operator_hint(
@@ -47,6 +53,7 @@ pub(crate) fn operator_hint(
         Report::CallerRefused { refusal: Incarnation, .. } | Report::PeerLostItsDisk { .. } => {
             (status.role == Role::Leader && !readmits).then_some(ENABLE_READMISSION)
         }
+        Report::ClusterExists { .. } => Some(JOIN_INSTEAD),
         Report::MajorityInOtherCluster => Some(JOIN_THEIR_CLUSTER),
         Report::FoundedSeparately { .. }
         | Report::RefusedBy { refusal: Cluster, .. }

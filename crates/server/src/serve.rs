@@ -226,7 +226,7 @@ fn open_access_log(config: &MemberConfig) -> Result<Option<AccessLog>, ServeErro
 fn judge_end(config: &MemberConfig, ended: Result<(), NodeFailure>) -> Result<(), ServeError> {
     if let Err(NodeFailure::Stopped(StopReason::Removed)) = ended {
         log::warn!(
-            "this member was removed from the cluster and stops; its data directory {} is no longer needed",
+            "this member was removed from the cluster and stops; it cannot return with its data directory {}",
             config.data_dir.display()
         );
         return Ok(());

@@ -1,5 +1,6 @@
 //! The items for the other packages of Driftless. They may change in any version.
 
+pub use crate::neighbours::run_with_neighbours;
 pub use crate::plan::defaults::DEFAULT_OPTIONS_SEEDS;
 pub use crate::stall::failure_kind;
 pub use crate::typed::typed_world;

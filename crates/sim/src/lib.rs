@@ -82,6 +82,7 @@
 //! | `system/` | Delivers events to the processes, and passes on their actions. |
 //! | `operator/` | Membership changes, joins, new addresses, the recovery from a lost quorum, and the groups of hosts. |
 //! | `clients/` | All other requests, the checks of their answers, and the history. |
+//! | `neighbours/`, `standalone/` | Separate runs with copies and empty members, and the processes that these runs and rehearsals use. |
 //! | `cluster/` | The members with their processes, disks and links. |
 //! | `invariants/` | The checks after each step, and the global state that they need. |
 //! | `engine/` | Virtual time, the event queue, connections and the trace. |
@@ -109,6 +110,7 @@ pub mod internal;
 mod invariants;
 pub mod linearizable;
 mod majority;
+mod neighbours;
 pub mod observer;
 mod operator;
 mod outage;
@@ -120,6 +122,7 @@ pub mod report;
 pub mod shrink;
 mod simulation;
 mod stall;
+mod standalone;
 mod system;
 mod typed;
 pub mod workload;

@@ -5,9 +5,6 @@
 #[path = "../../../../crates/typed/tests/fuzz/streams.rs"]
 mod streams;
 
-// For `streams`. The tests of `driftless-typed` get this type from another package.
-use driftless_raft::GroupId;
-
 libfuzzer_sys::fuzz_target!(
     init: driftless_fuzz::write_seeds(&streams::seeds()),
     |input: &[u8]| {

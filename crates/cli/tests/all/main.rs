@@ -11,6 +11,7 @@ mod command_line;
 mod common;
 mod configuration_file;
 mod continuous_backup;
+mod copies;
 mod damage;
 mod etcdctl;
 mod follow;

@@ -467,3 +467,12 @@ fn the_report_of_a_later_version_is_readable() {
     assert_eq!((problem.cause, problem.name()), (Cause::Unknown, "later"));
     assert_eq!(report.members[0].facts.as_ref().unwrap().failing, [Service::Other]);
 }
+
+#[test]
+fn a_member_that_is_not_compared_is_not_healthy_but_still_votes() {
+    let accuse = |all: &mut [Member]| {
+        let absent = crate::internal::not_compared(&all[2].id);
+        facts(all, 1).store.differing.push(absent);
+    };
+    assert_eq!(verdict(accuse), "degraded 1 not-compared:n3");
+}

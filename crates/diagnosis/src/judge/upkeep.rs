@@ -1,7 +1,8 @@
 //! The problems that need an operator even if the cluster is fast: the store, certificates and versions.
 
 use super::{Case, duration, list};
-use crate::{Cause, Certificate, Contact, Facts, Member, Store};
+use crate::verdict::kind::not_compared;
+use crate::{Cause, Certificate, Contact, Facts, Member, ProblemKind, Store};
 use std::collections::BTreeMap;
 
 /// Without a quota, history is measured against etcd's default.
@@ -14,13 +15,23 @@ const EXPIRY_S: i64 = 30 * 86_400;
 impl Case<'_> {
     pub(super) fn differing(&mut self) {
         let reporting = self.reporting();
+        let is_listed =
+            |id: &String| reporting.iter().any(|(_, facts)| facts.store.differing.contains(id));
         for member in self.members {
-            if reporting.iter().any(|(_, facts)| facts.store.differing.contains(&member.id)) {
+            if is_listed(&member.id) {
                 let text =
                     format!("The data of {} differs from that of the majority.", member.label());
                 let remedy =
                     "It recovers from the others by itself. Check its memory and its disk.";
                 self.add(Cause::Differs, Some(member), text, remedy);
+            } else if is_listed(&not_compared(&member.id)) {
+                let text = format!(
+                    "{} takes no part in the comparisons, so its data may differ.",
+                    member.label()
+                );
+                let remedy = "Unless its server log names another cause, save a snapshot of it. Replace it \
+                              only if a majority of the data members takes part.";
+                self.add(ProblemKind::NotCompared, Some(member), text, remedy);
             }
         }
         if reporting.iter().any(|(_, facts)| facts.store.is_undecided) {

@@ -16,11 +16,13 @@ pub enum ProblemKind {
     RunsEtcd,
     /// A member runs Driftless, but a majority runs etcd.
     BesideEtcd,
+    /// A member applies the log, but takes no part in the comparisons.
+    NotCompared,
 }
 
 impl ProblemKind {
     /// All kinds that [`Cause`] does not have.
-    const LATER: [Self; 3] = [Self::Waiting, Self::RunsEtcd, Self::BesideEtcd];
+    const LATER: [Self; 4] = [Self::Waiting, Self::RunsEtcd, Self::BesideEtcd, Self::NotCompared];
 
     /// Returns the kind of a problem in a verdict.
     pub fn of(problem: &Problem) -> Self {
@@ -50,8 +52,14 @@ impl ProblemKind {
             Self::Waiting => "waiting",
             Self::RunsEtcd => "runs-etcd",
             Self::BesideEtcd => "beside-etcd",
+            Self::NotCompared => "not-compared",
         }
     }
+}
+
+/// The form in which `Store::differing` lists a member that is not compared. The released type cannot gain a field.
+pub fn not_compared(id: &str) -> String {
+    format!("{id}?")
 }
 
 impl From<Cause> for ProblemKind {

@@ -53,7 +53,10 @@ pub(super) fn text<M: StateMachine>(handle: &Handle<M>, is_replacement: bool) ->
 fn member_lines<M: StateMachine>(handle: &Handle<M>, status: &Status) -> Vec<String> {
     let followers = handle.followers().unwrap_or_default();
     let readmissions = handle.shared.views.readmissions.borrow().clone();
-    let diverged = handle.watch_comparison().borrow().differing.clone();
+    let comparison = handle.watch_comparison().borrow().clone();
+    let peers = handle.metrics().peers;
+    let is_in_other_cluster =
+        |id| peers.get(&id).is_some_and(|peer| peer.contact.is_in_other_cluster);
     let mut rows = vec![["ID", "ROLE", "ADDRESS", "STATE"].map(str::to_owned)];
     for (id, member) in handle.members().members {
         let role = match member.kind {
@@ -65,11 +68,15 @@ fn member_lines<M: StateMachine>(handle: &Handle<M>, status: &Status) -> Vec<Str
         let mut state = vec![match handle.reached_for(id) {
             _ if id == status.node_id => "this member".to_owned(),
             Some(_) => "connected".to_owned(),
+            None if is_in_other_cluster(id) => "belongs to another cluster".to_owned(),
             None => "not connected".to_owned(),
         }];
         let follower = followers.iter().find(|it| it.id == id && it.lag > 0);
         state.extend(follower.map(|it| format!("lacks {} entries", it.lag)));
-        state.extend(diverged.contains(&id).then(|| "diverged".to_owned()));
+        state.extend(comparison.differing.contains(&id).then(|| "diverged".to_owned()));
+        state.extend(
+            comparison.absent.contains(&id).then(|| "takes no part in comparisons".to_owned()),
+        );
         state.extend(readmissions.get(&id).map(|stage| match stage {
             Readmission::Waits { .. } => {
                 format!("has a new disk: run `driftless app readmit {id}`")

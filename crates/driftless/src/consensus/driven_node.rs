@@ -3,7 +3,7 @@
 use crate::aborting;
 use crate::consensus::apply_thread::ApplyWork;
 use crate::consensus::leadership::Follower;
-use driftless_node::internal::{Readmission, readmissions};
+use driftless_node::internal::{Lineage, Readmission, lineage, readmissions};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
@@ -39,6 +39,9 @@ pub(crate) trait DrivenNode: Send + 'static {
     /// The members with a new disk that do not have their previous role yet.
     fn readmissions(&self) -> BTreeMap<NodeId, Readmission> {
         BTreeMap::new()
+    }
+    fn lineage(&self) -> Lineage {
+        Lineage::default()
     }
     /// When the next heartbeat is due, if this member sends any.
     fn next_heartbeat(&self) -> Option<Time> {
@@ -133,6 +136,10 @@ impl DrivenNode for Node {
 
     fn readmissions(&self) -> BTreeMap<NodeId, Readmission> {
         readmissions(self)
+    }
+
+    fn lineage(&self) -> Lineage {
+        lineage(self)
     }
 
     fn next_heartbeat(&self) -> Option<Time> {

@@ -93,6 +93,7 @@ impl Front {
             }
             (Action::StatusChanged, _) => self.status_changed = true,
             (Action::MembersChanged, Some(node)) => {
+                publish_change(&self.publishers.lineage, node.lineage());
                 publish_change(&self.publishers.members, node.members());
             }
             (Action::ReachedChanged, Some(node)) => {

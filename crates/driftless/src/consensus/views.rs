@@ -3,7 +3,7 @@
 use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::leadership::Leadership;
 use crate::consensus::wait_history::WaitHistory;
-use driftless_node::internal::Readmission;
+use driftless_node::internal::{Lineage, Readmission};
 use driftless_node::raft::{NodeId, Role, Term, Time};
 use driftless_node::{Comparison, Election, FullDisks, Members, Status, VersionStatus};
 use std::collections::BTreeMap;
@@ -16,6 +16,7 @@ use tokio::sync::watch;
 pub(crate) struct StatusPublishers {
     pub(crate) status: watch::Sender<Status>,
     pub(crate) members: watch::Sender<Members>,
+    pub(crate) lineage: watch::Sender<Lineage>,
     pub(crate) reached: watch::Sender<BTreeMap<NodeId, Time>>,
     pub(crate) versions: Published<VersionStatus>,
     pub(crate) full_disks: Published<FullDisks>,
@@ -34,6 +35,7 @@ pub(crate) struct StatusPublishers {
 pub(crate) struct StatusReceivers {
     pub(crate) status: watch::Receiver<Status>,
     pub(crate) members: watch::Receiver<Members>,
+    pub(crate) lineage: watch::Receiver<Lineage>,
     pub(crate) reached: watch::Receiver<BTreeMap<NodeId, Time>>,
     pub(crate) versions: watch::Receiver<VersionStatus>,
     pub(crate) full_disks: watch::Receiver<FullDisks>,
@@ -130,6 +132,7 @@ impl StatusReceivers {
 pub(crate) fn views(node: &impl DrivenNode) -> (StatusPublishers, StatusReceivers) {
     let (status, status_view) = watch::channel(node.status());
     let (members, members_view) = watch::channel(node.members());
+    let (lineage, lineage_view) = watch::channel(node.lineage());
     let (reached, reached_view) = watch::channel(node.reached());
     let (versions, versions_view) = Published::new(node.versions());
     let (full_disks, full_disks_view) = Published::new(FullDisks::default());
@@ -142,6 +145,7 @@ pub(crate) fn views(node: &impl DrivenNode) -> (StatusPublishers, StatusReceiver
     let views = StatusReceivers {
         status: status_view,
         members: members_view,
+        lineage: lineage_view,
         reached: reached_view,
         versions: versions_view,
         full_disks: full_disks_view,
@@ -156,6 +160,7 @@ pub(crate) fn views(node: &impl DrivenNode) -> (StatusPublishers, StatusReceiver
         StatusPublishers {
             status,
             members,
+            lineage,
             reached,
             versions,
             full_disks,

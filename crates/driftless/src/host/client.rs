@@ -33,8 +33,6 @@ pub struct HostClient {
     connections: Arc<ConnectionPool>,
     /// A `Client` keeps its caller alive after the cache has dropped it.
     callers: Arc<Mutex<CallerCache<Arc<CallerTask>>>>,
-    /// The instant at which the time of the cache is 0.
-    began: Instant,
 }
 
 /// The connections that the callers of all groups share. They end when the last caller has ended.
@@ -42,6 +40,8 @@ pub struct HostClient {
 /// Invariant: each address has at most one connection that is not shut down.
 struct ConnectionPool {
     cluster: ClusterId,
+    /// The instant at which the time of the client is 0.
+    began: Instant,
     open_socket: OpenSocket,
     known_hosts: Arc<Mutex<KnownHosts>>,
     /// By the address without its scheme.
@@ -103,6 +103,7 @@ impl HostClient {
         let first_caller = known_hosts.first_caller();
         let connections = Arc::new(ConnectionPool {
             cluster,
+            began: Instant::now(),
             open_socket,
             known_hosts: Arc::new(Mutex::new(known_hosts)),
             slots: Mutex::default(),
@@ -112,7 +113,7 @@ impl HostClient {
         task.fulfil(Wish::Connection, TIMEOUT).await?;
         let runtime = background::runtime().expect("the caller has started the thread");
         runtime.spawn(stay_connected(Arc::downgrade(&connections)));
-        Ok(Self { connections, callers: Arc::default(), began: Instant::now() })
+        Ok(Self { connections, callers: Arc::default() })
     }
 
     /// The client of a group whose state machine is `Typed<A>`. This is only a lookup, so it can precede
@@ -128,7 +129,7 @@ impl HostClient {
             Arc::new(task.expect("`connect` has started the thread"))
         };
         let mut callers = self.callers.lock();
-        let now = Time(self.began.elapsed().as_micros() as u64);
+        let now = time_since(self.connections.began);
         Client::of(callers.get_or_create(now, group, start_caller).clone())
     }
 }
@@ -142,7 +143,8 @@ impl ConnectionPool {
     ) -> Result<CallerTask, CallError> {
         let pool = self.clone();
         let dial = move |address: &str| -> Opening {
-            let address = pool.known_hosts.lock().resolve(address, fastrand::u64(..)).to_owned();
+            let address =
+                pool.known_hosts.lock().resolve(time_since(pool.began), address, fastrand::u64(..));
             Box::pin(pool.clone().open_stream(address, group))
         };
         CallerTask::start(caller, Box::new(dial))
@@ -161,7 +163,7 @@ impl ConnectionPool {
         let connection = Arc::new(Connection::default());
         let stream = connection.open(self.cluster.0, group);
         *slot = Some(PooledConnection { connection: connection.clone() });
-        tokio::spawn(run_connection(connection, socket, self.known_hosts.clone()));
+        tokio::spawn(run_connection(connection, socket, self.known_hosts.clone(), self.began));
         Ok(Box::new(stream))
     }
 
@@ -179,6 +181,10 @@ impl ConnectionPool {
     }
 }
 
+fn time_since(began: Instant) -> Time {
+    Time(began.elapsed().as_micros() as u64)
+}
+
 /// A host welcomes a stream to the directory, but never answers a call on it.
 fn refuse_reserved_group(_address: &str) -> Opening {
     let error = io::Error::new(io::ErrorKind::InvalidInput, "the highest group ID is reserved");
@@ -191,7 +197,7 @@ async fn stay_connected(pool: Weak<ConnectionPool>) {
         sleep(RECONNECT_INTERVAL).await;
         let Some(pool) = pool.upgrade() else { return };
         if !pool.is_connected() {
-            let address = pool.known_hosts.lock().any(fastrand::u64(..)).to_owned();
+            let address = pool.known_hosts.lock().any(time_since(pool.began), fastrand::u64(..));
             // The first stream makes the host send its addresses. After a failure, the next round tries again.
             let _ = timeout(TIMEOUT, pool.open_stream(address, DIRECTORY)).await;
         }
@@ -203,9 +209,13 @@ async fn run_connection(
     connection: Arc<Connection>,
     socket: Box<dyn Stream>,
     known_hosts: Arc<Mutex<KnownHosts>>,
+    began: Instant,
 ) {
-    let handle_frames =
-        || connection.with_multiplexer(|multiplexer| known_hosts.lock().handle_frames(multiplexer));
+    let handle_frames = || {
+        connection.with_multiplexer(|multiplexer| {
+            known_hosts.lock().handle_frames(time_since(began), multiplexer)
+        })
+    };
     // After an error, each caller sees the end of its stream, and fails over.
     let _ = connection.run(socket, handle_frames).await;
 }

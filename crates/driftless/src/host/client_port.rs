@@ -12,6 +12,7 @@ use crate::typed::connection::Stream;
 use crate::typed::listener::{OpenPort, accept};
 use crate::typed::service::GREETING_TIMEOUT;
 use driftless_host::internal::DIRECTORY;
+use driftless_node::internal::Lineage;
 use driftless_typed::internal::{
     AcceptedStream, Acceptor, GroupLookup, InvalidFrame, Limits, Routing, route_stream,
 };
@@ -95,7 +96,7 @@ impl Router {
             while all_hosts.changed().await.is_ok() {
                 let mut acceptor = acceptor.lock();
                 connection.with_multiplexer(|multiplexer| {
-                    acceptor.update_hosts(multiplexer, &all_hosts.borrow());
+                    acceptor.update_hosts(multiplexer, self.lineage(), &all_hosts.borrow());
                 });
             }
         };
@@ -113,9 +114,9 @@ impl Router {
         acceptor: &mut Acceptor,
     ) -> Result<(), InvalidFrame> {
         let all_hosts = || self.addresses_of_all_hosts();
-        while let Some(accepted) =
-            connection.with_multiplexer(|multiplexer| acceptor.accept(multiplexer, all_hosts))?
-        {
+        while let Some(accepted) = connection.with_multiplexer(|multiplexer| {
+            acceptor.accept(multiplexer, self.lineage(), all_hosts)
+        })? {
             let stream = connection.own_stream(accepted.id);
             // A connection may have as many streams as remain free, so that some are left for other clients. Beyond
             // that, the stream is dropped, and its client tries another host.
@@ -164,6 +165,10 @@ impl Router {
             GroupError::Request(_) => GroupLookup::NotCurrent,
             error => GroupLookup::NoSuchGroup { why: error.to_string() },
         })
+    }
+
+    fn lineage(&self) -> Lineage {
+        *self.host.directory.shared.views.lineage.borrow()
     }
 
     fn addresses_of_all_hosts(&self) -> Vec<String> {

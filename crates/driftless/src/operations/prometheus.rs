@@ -80,7 +80,7 @@ pub(crate) fn verdict(comparison: &Comparison, member: NodeId) -> &'static str {
     match comparison {
         Comparison { differing, .. } if differing.contains(&member) => "diverged",
         Comparison { is_undecided: true, .. } => "undecided",
-        Comparison { is_confirmed: true, .. } => "confirmed",
+        Comparison { is_confirmed: true, absent, .. } if !absent.contains(&member) => "confirmed",
         _ => "unconfirmed",
     }
 }

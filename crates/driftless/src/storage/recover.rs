@@ -2,6 +2,7 @@
 
 use crate::cluster_id::GROUP;
 use crate::storage::disk::RealDisk;
+use driftless_node::internal::cluster_after_recovery;
 use driftless_node::log::{Log, OpenError, Opened, Options};
 use driftless_node::{NoSurvivor, Recovered, recovery};
 use std::io;
@@ -29,7 +30,7 @@ pub enum RecoverError {
 
 /// Makes the member with the data in `directory` the only member of its cluster, after a quorum
 /// is lost for good. The member must not be running. The change takes effect at its next
-/// start.
+/// start. If this call fails or is interrupted, repeat it.
 ///
 /// This breaks Raft's guarantees: acknowledged entries that are missing in this log are lost, and
 /// entries in it that were never acknowledged become committed. So recover only *one* survivor: the
@@ -42,11 +43,16 @@ pub fn recover(directory: impl AsRef<Path>) -> Result<Recovered, RecoverError> {
         return Err(opening(OpenError::NotFound));
     }
     let disk = RealDisk::open(directory).map_err(opening)?;
+    // Two recoveries of the same copy must get different bootstrap IDs.
+    let drawn = getrandom::u64().map_err(|error| RecoverError::Write(error.into()))?;
     let Opened { mut log, identity, groups } =
-        Log::open(disk, None, Options::default()).map_err(opening)?;
+        Log::open(disk, None, Options { drawn, ..Options::default() }).map_err(opening)?;
     let group = groups.into_iter().find(|recovered| recovered.group == GROUP);
     let group = group.ok_or_else(|| opening(OpenError::NotFound))?;
     let (record, recovered) = recovery(&identity, &group).map_err(RecoverError::NoSurvivor)?;
+
+    // The record comes last, because a repeated recovery stops at once if it finds this member alone.
+    log.know_cluster(cluster_after_recovery(&identity)).map_err(RecoverError::Write)?;
     log.append(&[record]).map_err(|error| RecoverError::Write(io::Error::other(error)))?;
     Ok(recovered)
 }

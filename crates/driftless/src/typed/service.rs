@@ -7,6 +7,7 @@ use crate::inbox::mailbox::Mailbox;
 use bytes::Bytes;
 use driftless_node::Members;
 use driftless_node::codec::Versions;
+use driftless_node::internal::Lineage;
 use driftless_node::raft::{NodeId, Time};
 use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Origin, admit, unavailable};
 use driftless_typed::internal::{
@@ -277,6 +278,11 @@ impl<A: App> PortMember for Member<'_, A> {
 
     fn members(&self) -> Members {
         self.service.handle.members()
+    }
+
+    fn lineage(&self) -> Option<Lineage> {
+        let Service { host, handle, .. } = &**self.service;
+        host.is_none().then(|| *handle.shared.views.lineage.borrow())
     }
 
     fn agreed(&self) -> Versions {

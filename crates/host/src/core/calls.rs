@@ -2,13 +2,16 @@
 
 use super::HostCore;
 use crate::calls::{CallId, HostRequest, HostResponse};
+use crate::directory::host_of;
 use crate::port::HostAction;
 use crate::report::{HostFacts, HostReport};
+use crate::summary::name_groups;
 use bytes::Bytes;
 use driftless_node::Frame;
 use driftless_node::codec::internal::HostFrame;
 use driftless_node::internal::SharedNode;
-use driftless_node::raft::{NodeId, Time};
+use driftless_node::raft::{GroupId, NodeId, Time};
+use std::collections::BTreeMap;
 
 impl HostCore {
     /// The response of this host to a survey.
@@ -46,6 +49,36 @@ impl HostCore {
                 "serves no group, because other hosts were restored or belong to another cluster"
                     .into(),
             );
+        }
+        problems.extend(self.problems_of_comparisons());
+        problems
+    }
+
+    fn problems_of_comparisons(&self) -> Vec<String> {
+        let mut differing = Vec::new();
+        let mut absent: BTreeMap<NodeId, Vec<GroupId>> = BTreeMap::new();
+        for (&group, member) in self.members.iter().filter(|(_, member)| member.is_running()) {
+            let comparison = member.node().comparison();
+            if comparison.is_undecided || comparison.differing.contains(&member.node().raft().id())
+            {
+                differing.push(group);
+            }
+            for &id in &comparison.absent {
+                absent.entry(host_of(id)).or_default().push(group);
+            }
+        }
+
+        let mut problems = Vec::new();
+        if !differing.is_empty() {
+            let groups = name_groups(&differing);
+            problems.push(format!("has diverged from other hosts in {groups}: see its server log"));
+        }
+        for (NodeId(host), groups) in absent {
+            let groups = name_groups(&groups);
+            problems.push(format!(
+                "reports that host {host} takes no part in the comparisons of {groups}: drain host {host}, \
+                 but only if a majority of each group takes part"
+            ));
         }
         problems
     }

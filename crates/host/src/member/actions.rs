@@ -190,7 +190,12 @@ impl Member {
     }
 
     fn stop(&mut self, reason: StopReason, shared: &mut Shared) {
-        self.halt(&reason.to_string(), shared);
+        if reason == StopReason::Removed && !self.is_directory() {
+            // The usual text is about the data directory, which the other groups still need.
+            self.halt("it was removed from the group", shared);
+        } else {
+            self.halt(&reason.to_string(), shared);
+        }
         shared.actions.push(HostAction::Member(self.group, Action::Stop(reason.clone())));
         // All members share the disk, and depend on the directory.
         let is_disk_refused = matches!(

@@ -8,6 +8,7 @@
 
 use crate::apply::tally::{ComparisonEntry, Tally};
 use bytes::{BufMut, BytesMut};
+use driftless_codec::internal::is_successor_address;
 use driftless_codec::wire::{DecodeError, Reader, put_bytes, put_membership};
 use driftless_codec::{BootstrapId, Founders, PeerAddress, Version, Versions};
 use driftless_raft::{Change, Index, Membership, NodeId};
@@ -88,6 +89,11 @@ impl AppliedMembers {
         let id = BootstrapId::id();
         let founding = self.address(id).and_then(|address| BootstrapId::from_address(id, address));
         founding.unwrap_or_default()
+    }
+
+    /// Whether a restore or a recovery has created the bootstrap ID.
+    pub(crate) fn is_successor(&self) -> bool {
+        self.address(BootstrapId::id()).is_some_and(is_successor_address)
     }
 
     /// Applies the entry at `at`, which names the founders and their addresses. Addresses that an

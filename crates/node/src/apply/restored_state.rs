@@ -7,6 +7,7 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::sidecar;
 use bytes::Bytes;
+use driftless_codec::internal::successor_address;
 use driftless_codec::{BootstrapId, Entries, Founders, PeerAddress, Versions};
 use driftless_log::{KnownCluster, Record, SnapshotMeta};
 use driftless_raft::{GroupId, HardState, Membership, NodeId, Position, Term};
@@ -87,7 +88,7 @@ pub fn restored_state_of(
     let address =
         |(id, address): (&NodeId, &String)| PeerAddress { node_id: *id, address: address.clone() };
     let mut published: Vec<PeerAddress> = addresses.iter().map(address).collect();
-    published.push(founding.to_peer_address());
+    published.push(successor_address(founding));
     let mut applied_members = AppliedMembers::of(membership.clone());
     let founders = Founders { membership: membership.clone(), contacts: published };
     applied_members.apply_founders(at.index, founders);

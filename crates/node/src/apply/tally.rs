@@ -4,7 +4,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_codec::wire::{DecodeError, Reader};
 use driftless_raft::{Index, Membership, NodeId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
 mod tests;
@@ -57,6 +57,9 @@ pub(crate) struct Tally {
     pub(crate) differing: BTreeMap<NodeId, Index>,
     /// Whether voters differ, and no majority of them has agreed since.
     pub(crate) is_undecided: bool,
+    /// The members whose last digest is for a comparison that has not begun here. They have applied other entries
+    /// than this member, so this set is not replicated, and is in no snapshot.
+    pub(crate) out_of_step: BTreeSet<NodeId>,
 }
 
 impl Tally {
@@ -71,7 +74,13 @@ impl Tally {
                 if at == self.at && members.contains(member) =>
             {
                 self.digests.entry(member).or_insert(digest);
+                self.out_of_step.remove(&member);
                 self.judge(members);
+            }
+            ComparisonEntry::Digest { at, member, .. }
+                if at > self.at && members.contains(member) =>
+            {
+                self.out_of_step.insert(member);
             }
             ComparisonEntry::Begin { .. } | ComparisonEntry::Digest { .. } => {}
         }
@@ -98,10 +107,16 @@ impl Tally {
 
     /// The digest of more than half of the voters that store data.
     fn majority(&self, members: &Membership) -> Option<u64> {
-        let voters = || members.voters.iter().filter(|id| !members.is_witness(**id));
+        let voters = || data_voters(members);
         let digests = || voters().filter_map(|id| self.digests.get(id)).copied();
         let count = |digest: u64| digests().filter(|other| *other == digest).count();
         digests().find(|digest| 2 * count(*digest) > voters().count())
+    }
+
+    /// Whether so many voters are out of step that no majority can confirm the state of this member.
+    pub(crate) fn is_outnumbered(&self, members: &Membership) -> bool {
+        let others = data_voters(members).filter(|id| self.out_of_step.contains(id)).count();
+        others > 0 && 2 * others >= data_voters(members).count()
     }
 
     /// Whether `member` has a digest in the current comparison.
@@ -120,6 +135,7 @@ impl Tally {
             |id: &NodeId| now.contains(*id) && before.readmitted.get(id) == now.readmitted.get(id);
         self.digests.retain(|id, _| stays(id));
         self.differing.retain(|id, _| stays(id));
+        self.out_of_step.retain(stays);
         self.judge(now);
     }
 
@@ -145,8 +161,13 @@ impl Tally {
             is_undecided: reader.bool("whether the comparison is undecided")?,
             digests: take_rows(reader, |digest| digest)?,
             differing: take_rows(reader, Index)?,
+            out_of_step: BTreeSet::new(),
         })
     }
+}
+
+fn data_voters(members: &Membership) -> impl Iterator<Item = &NodeId> {
+    members.voters.iter().filter(|id| !members.is_witness(**id))
 }
 
 fn put_rows(out: &mut BytesMut, rows: impl ExactSizeIterator<Item = (NodeId, u64)>) {

@@ -8,6 +8,7 @@
 //! serves again when a later comparison shows that it agrees. All the time, it votes and stores
 //! entries, because its log is not in doubt.
 
+mod absence;
 mod job;
 
 pub use job::{ComparisonDone, ComparisonJob};
@@ -15,6 +16,7 @@ pub use job::{ComparisonDone, ComparisonJob};
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::tally::{ComparisonEntry, Tally};
 use crate::port::{Action, Report};
+use absence::Attendance;
 use driftless_machine::StateMachine;
 use driftless_raft::{Index, Moment, NodeId, Time};
 use job::JobResult;
@@ -41,6 +43,9 @@ pub struct Comparison {
     pub is_confirmed: bool,
     /// The entry at which the states were found to differ, while they do.
     pub found_at: Option<Index>,
+    /// The members that apply the log, but take no part in the comparisons of the majority. Their states may differ,
+    /// but they keep serving.
+    pub absent: BTreeSet<NodeId>,
 }
 
 /// The part that this process takes in comparisons.
@@ -60,6 +65,7 @@ pub(crate) struct Comparer {
     propose_at: Time,
     /// How often the state was replaced since this member last agreed with the majority.
     recoveries: u32,
+    attendance: Attendance,
     verdict: Comparison,
     /// Whether the tally may have changed since `verdict` was derived from it.
     is_outdated: bool,
@@ -116,6 +122,11 @@ impl Comparer {
         &self.verdict
     }
 
+    /// A leader has sent its commit index.
+    pub(crate) fn note_leader_commit(&mut self, leader_commit: Index) {
+        self.attendance.note_leader_commit(leader_commit);
+    }
+
     /// The tally may have changed.
     pub(crate) fn mark_outdated(&mut self) {
         self.is_outdated = true;
@@ -164,6 +175,9 @@ impl Comparer {
                 let job = machine.state_to_compare().map(|it| ComparisonJob::digest(applied, it));
                 self.stage =
                     if job.is_some() { ComparisonStage::Digesting } else { ComparisonStage::Idle };
+                if job.is_some() {
+                    self.attendance.join(now, applied);
+                }
                 (self.joined, self.frozen_at) = (Some(applied), now);
                 let interval_us = self.interval_us.filter(|_| !self.follows_commands);
                 self.due_at = now.after(interval_us.unwrap_or(u64::MAX));
@@ -187,6 +201,7 @@ impl Comparer {
                 self.paused_until = now.after(busy_us.saturating_mul(PAUSE_FACTOR));
                 match result {
                     Ok(digest) => {
+                        self.attendance = Attendance::default();
                         let entry = ComparisonEntry::Digest { at: done.at, member, digest };
                         (self.stage, self.propose_at) = (ComparisonStage::Reporting(entry), now);
                     }
@@ -269,11 +284,13 @@ impl Comparer {
         }
         let before = &self.verdict;
         let is_found = tally.is_undecided || !tally.differing.is_empty();
+        let is_confirmed = before.is_confirmed || agrees;
         let now = Comparison {
             found_at: is_found.then_some(before.found_at.unwrap_or(tally.at)),
             differing: tally.differing.keys().copied().collect(),
             is_undecided: tally.is_undecided,
-            is_confirmed: before.is_confirmed || agrees,
+            is_confirmed,
+            absent: self.attendance.absent(me, is_confirmed, members),
         };
         let differs =
             |&member: &NodeId| Report::StateDiffers { member, at: tally.differing[&member] };
@@ -284,6 +301,9 @@ impl Comparer {
             .chain(before.differing.difference(&now.differing).filter(is_member).map(agrees))
             .chain((now.is_undecided && !before.is_undecided).then_some(undecided));
         actions.extend(reports.map(Action::Report));
+        for &member in now.absent.difference(&before.absent) {
+            actions.push(Action::Report(Report::NotCompared { member }));
+        }
         self.verdict = now;
     }
 

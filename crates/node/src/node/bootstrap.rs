@@ -1,19 +1,56 @@
 //! The leader writes the founders, their addresses and the identity of the bootstrap to the log.
-//! `peers/cluster.rs` explains how members use them.
+//! `peers/cluster.rs` explains how members use them, and `peers/empty_members.rs` when a bootstrap must wait.
 
 use crate::node::Node;
+use crate::peers::cluster::Lineage;
 use crate::peers::dialling::MembershipView;
 use crate::port::Action;
 use bytes::Bytes;
-use driftless_codec::{EntryKind, PeerAddress};
-use driftless_raft::{Moment, Position, Role};
+use driftless_codec::{EntryKind, PeerAddress, PeerFrame};
+use driftless_raft::{Message, Moment, NodeId, Position, Role};
+
+/// The identity of the cluster of `node`. [`Action::MembersChanged`] announces each change.
+pub fn lineage(node: &Node) -> Lineage {
+    node.peers.lineage(MembershipView::of(&node.raft, node.applier.members(), &node.options))
+}
 
 impl Node {
+    /// Whether this member, whose log is empty, handles a frame that could decide to which cluster it belongs.
+    pub(super) fn admits_while_empty(
+        &mut self,
+        peer: NodeId,
+        frame: &PeerFrame,
+        actions: &mut Vec<Action>,
+    ) -> bool {
+        let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
+        match frame {
+            PeerFrame::Append { .. }
+            | PeerFrame::SnapshotChunk { .. }
+            | PeerFrame::Raft(Message::InstallSnapshot { .. })
+                if !view.in_force.contains(view.me) =>
+            {
+                self.peers.adopt_bootstrap(peer, actions)
+            }
+            PeerFrame::Raft(Message::PreVote { .. } | Message::PreVoteReply { .. }) => {
+                !self.peers.delays_bootstrap(view)
+            }
+            // A pre-vote is repeated soon, but a lost vote would cost a whole election timeout.
+            PeerFrame::Raft(Message::RequestVote { .. } | Message::VoteReply { .. }) => {
+                self.options.raft.pre_vote || !self.peers.delays_bootstrap(view)
+            }
+            _ => true,
+        }
+    }
+
     /// Updates the data directory from the applied entries. As leader, also adds missing data about
     /// the cluster to the log.
     pub(super) fn record_cluster(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
         self.peers.update_cluster(view, &self.raft, self.applier.applied().index, actions);
+        if self.sharing.is_alone() && self.peers.has_new_lineage(view) {
+            actions.push(Action::MembersChanged);
+        }
+
         let is_publishing = self.publish_cluster(moment, actions);
         self.peers.set_publishing(is_publishing);
     }

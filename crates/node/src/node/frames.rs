@@ -67,6 +67,10 @@ impl Node {
             PeerMessage::SnapshotClaim(claim) => self.turns.received(moment.now, peer, claim),
             PeerMessage::DiskFull => self.storage.space.peer_is_full(moment.now, peer),
             PeerMessage::Fitness(fitness) => self.set_fitness_of(peer, fitness),
+            PeerMessage::Ping(number) => {
+                self.peers.send_message(peer, &PeerMessage::Pong(number), actions);
+            }
+            PeerMessage::Pong(number) => self.peers.on_pong(peer, number),
         }
     }
 
@@ -78,6 +82,11 @@ impl Node {
         frame: PeerFrame,
         actions: &mut Vec<Action>,
     ) {
+        let is_empty = self.raft.last().index == Index(0);
+        if is_empty && self.sharing.is_alone() && !self.admits_while_empty(peer, &frame, actions) {
+            return;
+        }
+
         let other = match frame.into_message() {
             Ok((Message::InstallSnapshot { .. }, _)) if !self.may_be_witness() => {
                 // A data member must receive the chunks of the snapshot first.
@@ -191,6 +200,9 @@ impl Node {
             actions.push(Action::Stop(StopReason::LeaderLacksCommitted { leader: from }));
             return;
         }
+        if let Message::Append { leader_commit, .. } = message {
+            self.comparer.note_leader_commit(leader_commit);
+        }
         self.drop_unfitting(moment.now, from, &mut message, &mut entries, actions);
         let acknowledged = self.acknowledged_by(&message);
         self.timekeeper.received(moment.now, &entries);
@@ -293,7 +305,10 @@ impl Node {
 /// Whether a member accepts this frame while its log is being repaired.
 fn is_allowed_during_repair(message: &PeerMessage) -> bool {
     let PeerMessage::Frame(frame) = message else {
-        return matches!(message, PeerMessage::Fitness(_));
+        return matches!(
+            message,
+            PeerMessage::Fitness(_) | PeerMessage::Ping(_) | PeerMessage::Pong(_)
+        );
     };
     matches!(
         frame,

@@ -1,7 +1,7 @@
 //! The node: it takes events, returns actions, and owns all state of a member.
 
 mod apply;
-mod bootstrap;
+pub(crate) mod bootstrap;
 mod clients;
 pub(crate) mod comparison;
 mod effects;

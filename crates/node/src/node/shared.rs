@@ -143,6 +143,7 @@ impl SharedNode for Node {
             has_waiting_handshake: false,
         };
         self.comparer.follow_commands();
+        self.peers.leave_copies_to_host();
         inform(&mut self.raft, DriverInput::Connected([].into()));
     }
 

@@ -10,11 +10,29 @@ use crate::peers::dialling::MembershipView;
 use crate::peers::{LinkChange, Peers};
 use crate::port::{Action, LinkId, LogJob, Report};
 use crate::retry::RETRY_AFTER_US;
-use driftless_codec::frame::{HelloRefusal, HelloReply};
+use driftless_codec::frame::{DiskId, HelloRefusal, HelloReply};
 use driftless_codec::{BootstrapId, Founders, PeerAddress};
 use driftless_log::{KnownCluster, KnownPeer};
 use driftless_raft::{Index, Membership, NodeId, Raft, Time};
 use std::collections::BTreeMap;
+
+/// With this refusal, a caller says that it knew another disk at this address. The refusal `Incarnation` would also
+/// stop a restored member of an earlier release.
+pub(super) const KNEW_ANOTHER_DISK: HelloRefusal = HelloRefusal::NotMe;
+
+/// The identity of a cluster among those with the same name, as a member tells it to its clients.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lineage {
+    /// The bootstrap ID, as far as the member knows it.
+    pub bootstrap: BootstrapId,
+    /// Whether a restore or a recovery has created the cluster. `None` until the member has applied that far.
+    pub is_successor: Option<bool>,
+}
+
+/// Whether the sender of `reply` was the only initial member of its cluster.
+pub(super) fn is_bootstrap_of_one(reply: &HelloReply) -> bool {
+    !BootstrapId(reply.founding).differs_from(BootstrapId::by(&Membership::of([reply.node_id])))
+}
 
 /// The information about the cluster that this member has before it has applied any entry.
 #[derive(Debug, Default)]
@@ -25,10 +43,12 @@ pub(super) struct ClusterView {
     random: u64,
     /// The bootstraps that peers have reported in their replies.
     reported_by_peers: BTreeMap<NodeId, BootstrapId>,
-    /// Peers of another bootstrap, with the incarnations of their data directories.
-    other_bootstraps: BTreeMap<NodeId, u64>,
+    /// Peers of another bootstrap, with their processes. A recovered copy has the incarnation of its original.
+    other_bootstraps: BTreeMap<NodeId, DiskId>,
     /// Peers that have replied as members of another cluster, with its ID and its bootstrap.
     foreign: BTreeMap<NodeId, (u64, u64)>,
+    /// The lineage that the application knows.
+    announced: Lineage,
     /// Whether this member, as leader, is adding missing data about the cluster to the log.
     pub(super) is_publishing: bool,
     /// The earliest time to propose that data again.
@@ -62,9 +82,16 @@ impl ClusterView {
         !members.voters.is_empty() && members.is_quorum(|id| self.foreign.get(&id) == Some(&theirs))
     }
 
-    /// Whether `peer`, with this data directory, is known to belong to another bootstrap.
-    pub(super) fn is_other_bootstrap(&self, peer: NodeId, incarnation: u64) -> bool {
-        self.other_bootstraps.get(&peer) == Some(&incarnation)
+    /// Whether the last reply of `peer` has come from another cluster, which has committed entries.
+    pub(super) fn is_established_elsewhere(&self, peer: NodeId) -> bool {
+        self.foreign.get(&peer).is_some_and(|(_, founding)| BootstrapId(*founding).is_complete())
+    }
+
+    /// Whether this process of `peer` is known to belong to another bootstrap.
+    pub(super) fn is_other_bootstrap(&self, peer: NodeId, disk: DiskId) -> bool {
+        let other = self.other_bootstraps.get(&peer);
+        other
+            .is_some_and(|other| (other.incarnation, other.nonce) == (disk.incarnation, disk.nonce))
     }
 
     /// Whether `peer`, which has sent this reply, belongs to the same bootstrap, as far as both know
@@ -76,13 +103,59 @@ impl ClusterView {
         if is_admitted {
             self.other_bootstraps.remove(&peer);
         } else {
-            self.other_bootstraps.insert(peer, reply.disk.incarnation);
+            self.other_bootstraps.insert(peer, reply.disk);
         }
         is_admitted
     }
 }
 
 impl Peers {
+    /// An outvoted member names no cluster, because it would keep clients from following a restore.
+    pub(crate) fn lineage(&self, view: MembershipView<'_>) -> Lineage {
+        if self.is_outvoted(view.in_force) {
+            return Lineage::default();
+        }
+        let bootstrap = self.cluster.known.founding;
+        let is_applied = bootstrap.is_complete() && view.applied_members.founding() == bootstrap;
+        Lineage { bootstrap, is_successor: is_applied.then(|| view.applied_members.is_successor()) }
+    }
+
+    /// Whether the lineage has changed since the last call.
+    pub(crate) fn has_new_lineage(&mut self, view: MembershipView<'_>) -> bool {
+        let lineage = self.lineage(view);
+        std::mem::replace(&mut self.cluster.announced, lineage) != lineage
+    }
+
+    /// A joining member is about to store its first data, which `sender` has sent. It takes the bootstrap ID of that
+    /// peer, because the data may begin before a recovery. Returns false if the peer has not reported one yet.
+    pub(crate) fn adopt_bootstrap(&mut self, sender: NodeId, actions: &mut Vec<Action>) -> bool {
+        let ClusterView { known, reported_by_peers, .. } = &mut self.cluster;
+        if known.founding != BootstrapId::UNKNOWN {
+            return true;
+        }
+        let Some(&reported) = reported_by_peers.get(&sender) else { return false };
+        if reported.is_complete() {
+            known.founding = reported;
+            actions.push(Action::Log(LogJob::KnowCluster(known.clone())));
+        }
+        true
+    }
+
+    /// Whether `peer` was recovered in its own place, and has thereby removed this member.
+    pub(super) fn is_removed_by_recovery(
+        &self,
+        peer: NodeId,
+        reply: &HelloReply,
+        view: MembershipView<'_>,
+    ) -> bool {
+        reply.refusal == Some(HelloRefusal::Removed)
+            && is_bootstrap_of_one(reply)
+            && view.in_force.contains(peer)
+            && view.in_force.contains(view.me)
+            && !self.identities.knows_other_disk(peer, reply.disk)
+            && self.counted_links(peer).next().is_none()
+    }
+
     pub(crate) fn has_met_other_bootstrap(&self) -> bool {
         !self.cluster.other_bootstraps.is_empty()
     }
@@ -103,11 +176,13 @@ impl Peers {
         actions: &mut Vec<Action>,
     ) -> LinkChange {
         actions.push(Action::Report(Report::FoundedSeparately { peer }));
-        if reply.refusal.is_none() {
+        if reply.node_id == peer && self.has_displaced_member(reply, view) {
+            self.reply(link, Some(KNEW_ANOTHER_DISK), reply.version, view, actions);
+        } else if reply.refusal.is_none() {
             // The peer has accepted this member, so it does not know yet that the bootstraps differ.
             self.reply(link, Some(HelloRefusal::Cluster), reply.version, view, actions);
         }
-        self.forget_peer(peer, actions);
+        self.forget_peer(peer, reply.disk, actions);
         actions.push(Action::Close { link });
         self.closed(link, actions)
     }
@@ -121,15 +196,15 @@ impl Peers {
         actions: &mut Vec<Action>,
     ) -> LinkChange {
         let peer = reply.node_id;
-        self.cluster.other_bootstraps.insert(peer, reply.disk.incarnation);
+        self.cluster.other_bootstraps.insert(peer, reply.disk);
         actions.push(Action::Report(Report::FoundedSeparately { peer }));
-        self.forget_peer(peer, actions);
+        self.forget_peer(peer, reply.disk, actions);
         actions.push(Action::Close { link });
         self.closed(link, actions)
     }
 
-    fn forget_peer(&mut self, peer: NodeId, actions: &mut Vec<Action>) {
-        if self.identities.forget(peer) {
+    fn forget_peer(&mut self, peer: NodeId, disk: DiskId, actions: &mut Vec<Action>) {
+        if self.identities.is_known_process(peer, disk) && self.identities.forget(peer) {
             let known = KnownPeer::default();
             actions.push(Action::Log(LogJob::RememberPeer { peer, known }));
         }

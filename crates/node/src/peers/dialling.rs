@@ -81,6 +81,10 @@ impl<'a> MembershipView<'a> {
         self.in_force.contains(id) || self.applied_members.membership().contains(id)
     }
 
+    pub(super) fn is_only_voter(&self) -> bool {
+        self.in_force.voters.iter().eq([&self.me]) && !self.in_force.is_joint()
+    }
+
     /// Whether `id` was removed for good.
     pub(crate) fn is_removed(&self, id: NodeId) -> bool {
         self.applied_members.is_removed(id) && !self.in_force.contains(id)
@@ -174,6 +178,10 @@ impl Dialling {
         addresses
     }
 
+    pub(super) fn dials(&self, peer: NodeId) -> bool {
+        self.dialled.contains_key(&peer)
+    }
+
     /// Whether there are no links to close later.
     pub(crate) fn is_idle(&self) -> bool {
         self.leaving.is_empty()
@@ -191,7 +199,10 @@ impl Dialling {
         actions: &mut Vec<Action>,
     ) -> Vec<NodeId> {
         let mut wanted: BTreeSet<NodeId> = view.in_force.iter().collect();
-        wanted.extend(view.applied_members.membership().iter());
+        if !view.is_only_voter() {
+            // Their removal may still be truncated. That of the only voter is final, and it may be a recovered copy.
+            wanted.extend(view.committed.0.iter());
+        }
         if wanted.is_empty() {
             // This member does not know any members yet. It may learn them from the peers that the
             // options or the data directory name.

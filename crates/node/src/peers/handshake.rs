@@ -2,9 +2,11 @@
 //!
 //! Each of the two stores the incarnation of the other's data directory durably before it accepts
 //! any other frame. Later, it refuses a member with another incarnation, unless the cluster has
-//! re-admitted the member with it.
+//! re-admitted the member with it. `admission.rs` has all reasons for a refusal.
 
 use super::{LinkChange, LinkStage, Peers};
+use crate::peers::admission::{CALL_AGAIN, Rejection};
+use crate::peers::cluster::KNEW_ANOTHER_DISK;
 use crate::peers::dialling::MembershipView;
 use crate::port::{Action, FrameFault, LinkId, LogJob, Report, StopReason};
 use driftless_codec::frame::{DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply};
@@ -83,6 +85,10 @@ impl Peers {
                 let peer = *peer;
                 self.on_reply(link, peer, reply, view, actions)
             }
+            (Some(LinkStage::Refused), PeerFrame::HelloReply(reply)) => {
+                self.stop_if_displacing(reply, view, actions);
+                self.end_handshake(link, actions)
+            }
             _ => self.close(link, FrameFault::OutOfTurn, actions),
         }
     }
@@ -96,38 +102,22 @@ impl Peers {
     ) -> LinkChange {
         self.record_origin(link, view);
         let caller = hello.node_id;
-        let is_other_bootstrap = self.cluster.is_other_bootstrap(caller, hello.disk.incarnation);
-        let refusal = if hello.cluster_id != self.identity.cluster_id || is_other_bootstrap {
-            Some(HelloRefusal::Cluster)
-        } else if hello.to != view.me {
-            Some(HelloRefusal::NotMe)
-        } else if caller == view.me {
-            Some(HelloRefusal::NotAMember)
-        } else if view.is_removed(caller) {
-            Some(HelloRefusal::Removed)
-        } else if self.is_outsider(caller, view) {
-            Some(HelloRefusal::NotAMember)
-        } else {
-            // Callers that are not members may belong to a membership that this member does not
-            // have yet (§6: a server accepts entries from a leader that it does not know).
-            let refusal = self.identities.check_disk(caller, hello.disk, view);
-            // (This check is only possible for callers. The peer's state in a reply may be older
-            // than what the peer has acknowledged since.)
-            let is_older = refusal.is_none() && self.identities.lacks_acknowledged_state(hello);
-            if is_older { Some(HelloRefusal::OlderDisk) } else { refusal }
-        };
-        if refusal.is_none() && hello.version < view.applied_members.agreed().protocol {
-            self.refuse_older(link, caller, hello.version, view, actions);
-            return LinkChange::None;
-        }
-        if let Some(refusal) = refusal {
-            actions.push(Action::Report(Report::CallerRefused { caller, refusal }));
-            self.reply(link, Some(refusal), hello.version, view, actions);
-            actions.push(Action::Close { link });
-            self.stages.remove(&link);
+        if let Some(rejection) = self.check_caller(hello, view) {
+            actions.extend(rejection.report.map(Action::Report));
+            self.reply(link, Some(rejection.refusal), hello.version, view, actions);
+            if self.is_sole_founder(view) {
+                self.stages.insert(link, LinkStage::Refused);
+            } else {
+                self.end_handshake(link, actions);
+            }
             let has_lost_disk = self.identities.has_lost_its_disk(caller);
             return if has_lost_disk { LinkChange::PeerLostDisk(caller) } else { LinkChange::None };
         }
+        if hello.version < view.applied_members.agreed().protocol {
+            self.refuse_older(link, caller, hello.version, view, actions);
+            return LinkChange::None;
+        }
+
         self.dialling.set_reported_address(caller, &hello.address);
         self.setups.insert(caller, hello.setup);
         self.callers.insert(caller, hello.version);
@@ -142,40 +132,51 @@ impl Peers {
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) -> LinkChange {
-        if self.cluster.is_outvoted(peer, reply, self.identity.cluster_id, view.in_force) {
+        let is_outvoted =
+            self.cluster.is_outvoted(peer, reply, self.identity.cluster_id, view.in_force);
+        // The reply may have changed the lineage.
+        self.mark_due();
+        if is_outvoted {
             actions.push(Action::Report(Report::MajorityInOtherCluster));
         }
-        if reply.cluster_id == self.identity.cluster_id
+        if self.waits_beside(peer, view) {
+            actions.push(Action::Report(Report::ClusterExists { peer }));
+        }
+        let has_same_name = reply.cluster_id == self.identity.cluster_id;
+        if has_same_name
             && !self.cluster.accepts_bootstrap(peer, reply)
+            && !self.is_removed_by_recovery(peer, reply, view)
         {
             return self.disconnect_other_bootstrap(link, peer, reply, view, actions);
+        }
+
+        let is_peer = has_same_name && reply.node_id == peer;
+        if is_peer {
+            self.note_answer(peer, reply.disk);
         }
         if reply.is_too_old {
             return self.refused_as_older(link, reply, actions);
         }
         if let Some(refusal) = reply.refusal {
+            let is_being_checked = refusal == CALL_AGAIN && view.in_force.contains(view.me);
+            if is_being_checked || self.is_known_copy(peer, reply.disk) {
+                return self.end_handshake(link, actions);
+            }
             return self.refused(link, peer, reply.cluster_id, refusal, view, actions);
         }
-        let same_cluster = reply.cluster_id == self.identity.cluster_id;
-        let right = reply.node_id == peer && same_cluster;
-        let fault = right.then(|| self.identities.check_disk(peer, reply.disk, view));
-        if fault != Some(None) {
-            actions.push(Action::Report(match fault {
-                Some(Some(HelloRefusal::OlderDisk)) => Report::PeerHasAnOlderDisk { peer },
-                Some(_) => Report::PeerLostItsDisk { peer, incarnation: reply.disk.incarnation },
-                None => Report::WrongPeer {
-                    peer,
-                    answered: reply.node_id,
-                    cluster_id: reply.cluster_id,
-                },
-            }));
-            // Inform the peer. Possibly no member that it connects to can do so.
-            if let Some(refusal) = fault.flatten() {
+        if !is_peer {
+            let HelloReply { node_id: answered, cluster_id, .. } = *reply;
+            actions.push(Action::Report(Report::WrongPeer { peer, answered, cluster_id }));
+            return self.end_handshake(link, actions);
+        }
+
+        if let Some(Rejection { refusal, report }) = self.check_callee(peer, reply.disk, view) {
+            if let Some(report) = report {
+                actions.push(Action::Report(report));
+                // Inform the peer. Possibly no member that it connects to can do so.
                 self.reply(link, Some(refusal), reply.version, view, actions);
             }
-            actions.push(Action::Close { link });
-            self.stages.remove(&link);
-            return LinkChange::None;
+            return self.end_handshake(link, actions);
         }
         if reply.version < view.applied_members.agreed().protocol {
             self.refuse_older(link, peer, reply.version, view, actions);
@@ -184,6 +185,12 @@ impl Peers {
         let machine = reply.machine_version.unwrap_or_default();
         self.versions.insert(peer, Versions { protocol: reply.version, machine });
         self.complete_handshake(link, peer, reply.disk, false, view, actions)
+    }
+
+    /// Closes a link whose handshake has failed.
+    fn end_handshake(&mut self, link: LinkId, actions: &mut Vec<Action>) -> LinkChange {
+        actions.push(Action::Close { link });
+        self.closed(link, actions)
     }
 
     /// Handles a peer's refusal of this member, whichever of the two has opened the link.
@@ -280,8 +287,10 @@ impl Peers {
         {
             return self.refused_as_older(link, reply, actions);
         }
-        if reply.refusal == Some(HelloRefusal::Cluster) && self.sender(link) == Some(reply.node_id)
+        if matches!(reply.refusal, Some(HelloRefusal::Cluster | KNEW_ANOTHER_DISK))
+            && self.sender(link) == Some(reply.node_id)
         {
+            self.stop_if_displacing(reply, view, actions);
             return self.refused_by_other_bootstrap(link, reply, actions);
         }
         match (self.sender(link), reply.refusal.filter(is_about_disk)) {
@@ -304,6 +313,7 @@ impl Peers {
         actions: &mut Vec<Action>,
     ) -> LinkChange {
         if let Some(known) = self.identities.register(peer, disk) {
+            self.forget_suspects(peer);
             actions.push(Action::Log(LogJob::RememberPeer { peer, known }));
         }
         if self.identities.is_unpersisted(peer) {

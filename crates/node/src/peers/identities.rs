@@ -81,6 +81,19 @@ impl PeerIdentities {
         (!is_readmitted && !is_ahead).then_some(HelloRefusal::Incarnation)
     }
 
+    /// Whether `disk` is that of the last accepted process of `id`.
+    pub(crate) fn is_known_process(&self, id: NodeId, disk: DiskId) -> bool {
+        self.known.get(&id).is_some_and(|known| {
+            (known.incarnation, known.boots, known.nonce)
+                == (disk.incarnation, disk.boots, disk.nonce)
+        })
+    }
+
+    /// Whether this member knows `id` with another data directory than `disk`.
+    pub(crate) fn knows_other_disk(&self, id: NodeId, disk: DiskId) -> bool {
+        self.known.get(&id).is_some_and(|known| known.incarnation != disk.incarnation)
+    }
+
     /// Whether the caller has less data than it acknowledged earlier. Its data directory was then
     /// replaced by an older copy, even if its boot history matches.
     pub(crate) fn lacks_acknowledged_state(&self, caller: &Hello) -> bool {

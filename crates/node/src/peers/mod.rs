@@ -3,13 +3,17 @@
 //! Each member connects to every other member, and sends only on the links that it has opened
 //! itself. The other end only reads from such a link, except that it replies to the hello.
 
-mod cluster;
+mod admission;
+pub(crate) mod cluster;
+mod copies;
 pub(crate) mod dialling;
+mod empty_members;
 mod handshake;
 mod identities;
 mod lookups;
 
 use crate::peers::cluster::ClusterView;
+use crate::peers::copies::CopyChecks;
 use crate::peers::dialling::{Dialling, MembershipView};
 use crate::peers::identities::PeerIdentities;
 use crate::peers::lookups::Search;
@@ -36,6 +40,8 @@ enum LinkStage {
     Outbound { peer: NodeId },
     /// This member has opened the link, and waits for the reply to its lookup.
     LookupSent,
+    /// This member has refused the caller, but still reads its reply (`empty_members.rs`).
+    Refused,
 }
 
 #[derive(Debug)]
@@ -60,6 +66,8 @@ pub(crate) struct Peers {
     due: bool,
     cluster: ClusterView,
     pub(crate) identities: PeerIdentities,
+    /// `None` in a hosted group.
+    copies: Option<CopyChecks>,
     dialling: Dialling,
     search: Option<Search>,
     /// The address of this member that its hellos contain.
@@ -114,6 +122,7 @@ impl Peers {
             reached: BTreeMap::new(),
             due: true,
             identities: PeerIdentities::new(known),
+            copies: Some(CopyChecks::new()),
             dialling: Dialling::default(),
             search: None,
             own_address: String::new(),
@@ -136,8 +145,7 @@ impl Peers {
     /// member lacks. The only voter lacks none.
     fn is_outsider(&self, peer: NodeId, view: MembershipView<'_>) -> bool {
         let Some(former) = &self.former_members else { return false };
-        let is_only_voter = view.in_force.voters.iter().eq([&view.me]) && !view.in_force.is_joint();
-        !view.in_force.contains(peer) && (is_only_voter || former.contains(&peer))
+        !view.in_force.contains(peer) && (view.is_only_voter() || former.contains(&peer))
     }
 
     pub(crate) fn identity(&self) -> &Identity {
@@ -185,7 +193,7 @@ impl Peers {
     pub(crate) fn update(
         &mut self,
         now: Time,
-        grace_us: u64,
+        election_timeout_us: u64,
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) -> Vec<LinkChange> {
@@ -198,12 +206,14 @@ impl Peers {
         };
         let callers = self.stages.values().filter_map(caller).collect();
         let known = &self.cluster.known;
-        let mut gone = self.dialling.update(now, grace_us, view, known, &callers, actions);
+        let mut gone =
+            self.dialling.update(now, election_timeout_us, view, known, &callers, actions);
         gone.extend(self.identities.take_replaced_members(view.in_force));
         let links_with = |peer| [self.inbound.get(&peer), self.outbound.get(&peer)];
         let mut to_close: Vec<LinkId> =
             gone.into_iter().flat_map(links_with).flatten().copied().collect();
         to_close.extend(self.outdated_links(view.own_address(&self.cluster.known)));
+        to_close.extend(self.advance_copy_checks(now, election_timeout_us, actions));
         let close = |link| {
             actions.push(Action::Close { link });
             self.closed(link, actions)
@@ -219,7 +229,10 @@ impl Peers {
             let dialled = |stage: &LinkStage| match stage {
                 LinkStage::ReplyDue { .. } | LinkStage::Outbound { .. } => true,
                 LinkStage::Persisting { inbound, .. } => !inbound,
-                LinkStage::HelloDue | LinkStage::LookupSent | LinkStage::Inbound { .. } => false,
+                LinkStage::HelloDue
+                | LinkStage::LookupSent
+                | LinkStage::Refused
+                | LinkStage::Inbound { .. } => false,
             };
             let links = self.stages.iter().filter(|(_, stage)| dialled(stage));
             self.outdated.extend(links.map(|(link, _)| *link));
@@ -244,7 +257,16 @@ impl Peers {
 
     /// Whether there is nothing to do later, such as closing a link.
     pub(crate) fn is_idle(&self) -> bool {
-        self.dialling.is_idle() && !self.cluster.is_publishing
+        self.dialling.is_idle()
+            && !self.cluster.is_publishing
+            && self.copies.as_ref().is_none_or(CopyChecks::is_idle)
+    }
+
+    /// The links on which this member has accepted a process of `peer`.
+    fn counted_links(&self, peer: NodeId) -> impl Iterator<Item = LinkId> {
+        let accepted =
+            self.stages.iter().filter(|(_, stage)| !matches!(stage, LinkStage::ReplyDue { .. }));
+        accepted.map(|(link, _)| *link).filter(move |link| self.peer(*link) == Some(peer))
     }
 
     /// The peer that sends frames on this link, once the handshake is complete.
@@ -339,7 +361,7 @@ impl Peers {
 
     fn peer(&self, link: LinkId) -> Option<NodeId> {
         match self.stages.get(&link)? {
-            LinkStage::HelloDue | LinkStage::LookupSent => None,
+            LinkStage::HelloDue | LinkStage::LookupSent | LinkStage::Refused => None,
             LinkStage::ReplyDue { peer }
             | LinkStage::Persisting { peer, .. }
             | LinkStage::Inbound { peer }

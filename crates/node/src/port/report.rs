@@ -193,6 +193,21 @@ pub enum Report {
         /// How long the batch has taken so far, in microseconds.
         busy_us: u64,
     },
+    /// A second process has connected as `peer`, and was refused because the first one still answers.
+    CopyRefused {
+        /// The peer.
+        peer: NodeId,
+    },
+    /// This member has no data yet. It does not bootstrap a cluster, because `peer` already has one.
+    ClusterExists {
+        /// The peer, which is in the list of the initial members.
+        peer: NodeId,
+    },
+    /// A member applies the log, but takes no part in the comparisons of the other members.
+    NotCompared {
+        /// The member, which may be the reporting member.
+        member: NodeId,
+    },
 }
 
 /// Why a received frame was refused.
@@ -247,7 +262,8 @@ impl fmt::Display for Report {
                         "it knows a later state of this member's data directory"
                     }
                     HelloRefusal::Crowded => {
-                        "too many callers that are not members have connected to it already"
+                        "it first checks that no other process has this ID, or too many callers that \
+                         are not members have connected to it; this member calls again"
                     }
                 })
             }
@@ -260,6 +276,26 @@ impl fmt::Display for Report {
                 f,
                 "member {peer} belongs to another cluster with the same name, which was bootstrapped \
                  separately, or restored: the two clusters do not mix, and both keep their data"
+            ),
+            Self::CopyRefused { peer } => write!(
+                f,
+                "refused a second process of member {peer}, because the first one still answers. Stop \
+                 that copy, or it may take over when member {peer} restarts. To test a backup, \
+                 restore it as a cluster with another name or token, and other addresses"
+            ),
+            Self::ClusterExists { peer } => write!(
+                f,
+                "this member has no data, and does not bootstrap a second cluster, because member \
+                 {peer} of its list already has one. To join that cluster, stop this member, and \
+                 start it with a new data directory as a joining member. If the list is wrong, \
+                 start it with a new data directory and the corrected list"
+            ),
+            Self::NotCompared { member } => write!(
+                f,
+                "member {member} applies the log, but takes no part in the comparisons, so its state \
+                 may differ. Unless its server log names another cause, save a copy of its state. \
+                 Replace the member only if a majority of the data members takes part. Otherwise \
+                 no majority agrees, and you must choose the right state"
             ),
             Self::MajorityInOtherCluster => f.write_str(
                 "a majority of the members belongs to another cluster than this one, so this member \

@@ -65,6 +65,12 @@ pub enum StopReason {
         /// The leader.
         leader: NodeId,
     },
+    /// This member has bootstrapped a cluster alone. But a cluster of the same name knew another data directory
+    /// under its ID and address.
+    SecondCluster {
+        /// The member of that cluster.
+        peer: NodeId,
+    },
 }
 
 impl fmt::Display for StopReason {
@@ -96,10 +102,22 @@ impl fmt::Display for StopReason {
             Self::OlderDisk { peer } => write!(
                 f,
                 "member {peer} knows a later state of this member's data directory: the directory \
-                 was restored from an older copy, or two processes use copies of it; without the \
-                 later votes and entries, this member could cause the loss of acknowledged \
-                 writes. Keep this directory: if other members were restored too, it may be the \
-                 newest copy. Otherwise, re-admit this member as a replacement for a lost disk"
+                 is a copy whose original still runs, or was restored from an older copy; without \
+                 the later votes and entries, this member could cause the loss of acknowledged \
+                 writes. If the original runs, do not start this copy again: to test a backup, \
+                 restore it as a cluster with another name or token, and other addresses. Keep \
+                 this directory if other members were restored too, because it may be the newest copy. \
+                 If only this member's original is lost, re-admit this member as a replacement \
+                 for a lost disk"
+            ),
+            Self::SecondCluster { peer } => write!(
+                f,
+                "this member has bootstrapped a new cluster, but member {peer} belongs to an \
+                 earlier cluster with the same name, which knew another data directory at this \
+                 address. This directory is unchanged, and has only the writes since that \
+                 bootstrap. Do not restart it as it is. To return to the earlier cluster, move this \
+                 directory aside, and start this member as a replacement for a lost disk. To keep \
+                 the new cluster, stop the members of the earlier one"
             ),
             Self::LeaderLacksCommitted { leader } => write!(
                 f,
@@ -131,7 +149,8 @@ impl fmt::Display for StopReason {
                 write!(f, "the state machine cannot continue at entry {entry}: {why}")
             }
             Self::Removed => f.write_str(
-                "this member was removed from the cluster; its data directory can be deleted",
+                "this member was removed from the cluster, and can return only as a new member, with a \
+                 new data directory",
             ),
         }
     }

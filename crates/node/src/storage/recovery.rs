@@ -1,9 +1,10 @@
 //! The last resort: recovery from one survivor, which becomes the only member of a cluster that has
 //! lost its quorum for good.
 
+use driftless_codec::internal::successor_address;
 use driftless_codec::membership::encode_membership;
-use driftless_codec::{Entry, EntryKind, Founders};
-use driftless_log::{Identity, Record, Recovered as Found};
+use driftless_codec::{BootstrapId, Entry, EntryKind, Founders};
+use driftless_log::{Identity, KnownCluster, Record, Recovered as Found};
 use driftless_raft::{HardState, Index, Membership, NodeId, Position, Term};
 use std::collections::BTreeSet;
 
@@ -69,19 +70,33 @@ pub fn recovery(identity: &Identity, found: &Found) -> Result<(Record, Recovered
     }
     let last = found.trail.last();
     let term = found.hard_state.current_term.next();
-    let entries = entries_to_continue_alone(identity, before, last.index, term);
+    let mut entries = Vec::from(entries_to_continue_alone(identity, before, last.index, term));
     let at = entries[1].position;
+    entries.push(Entry {
+        position: Position { term, index: at.index.next() },
+        kind: EntryKind::PeerAddress,
+        payload: successor_address(cluster_after_recovery(identity).founding).encode(),
+    });
+
     let commit_index = found.hard_state.commit_index;
     let record = Record {
         group: found.group,
         hard_state: HardState { current_term: term, voted_for: Some(me), commit_index },
         truncate_from: None,
         snapshot: None,
-        entries: Vec::from(entries).into(),
+        entries: entries.into(),
     };
     let removed = before.iter().filter(|id| *id != me).collect();
     let cluster_id = identity.cluster_id;
     Ok((record, Recovered { node_id: me, cluster_id, last, commit_index, removed, at }))
+}
+
+/// The file of addresses that must precede the record of [`recovery`]. It has a new bootstrap ID, because the survivor
+/// may be a copy, whose original cluster still runs.
+pub fn cluster_after_recovery(identity: &Identity) -> KnownCluster {
+    let random = identity.cluster.founding.0 ^ identity.incarnation ^ identity.boot_history.0[0];
+    let founding = BootstrapId::by(&Membership::of([identity.node_id])).completed(random);
+    KnownCluster { founding, ..identity.cluster.clone() }
 }
 
 /// The entries of `term`, after the entry `last`, that replace the members `before` by this member alone.

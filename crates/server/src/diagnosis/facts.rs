@@ -6,6 +6,7 @@ use crate::backend::Backend;
 use crate::metrics::{Label, Load, OutOfSpace};
 use driftless::{DialFailure, NodeId, PeerContact, PeerMetrics, Role};
 use driftless_api::escape::readable;
+use driftless_diagnosis::internal::not_compared;
 use driftless_diagnosis::{Certificate, Contact, Disk, Facts, Link, Log, Requests, Share, Store};
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::atomic::Ordering::Relaxed;
@@ -131,6 +132,7 @@ impl<B: Backend> Diagnosis<B> {
         }
         let reader = self.member.backend().reader();
         let comparison = self.member.backend().watch_comparison().borrow().clone();
+        let absent = comparison.absent.into_iter().map(|id| not_compared(&hex(id)));
         Store {
             bytes: reader.size().in_use_bytes,
             quota_bytes: self.member.limits().quota_bytes,
@@ -140,7 +142,7 @@ impl<B: Backend> Diagnosis<B> {
             history_bytes: Some(reader.history_bytes()),
             has_alarm: !reader.alarms().is_empty(),
             is_compacted: false,
-            differing: comparison.differing.into_iter().map(hex).collect(),
+            differing: comparison.differing.into_iter().map(hex).chain(absent).collect(),
             is_undecided: comparison.is_undecided,
         }
     }

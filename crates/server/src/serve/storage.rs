@@ -51,7 +51,7 @@ pub(super) async fn mark_as_used(backend: &impl Backend, data_dir: &DataDir) {
     }
 }
 
-/// The recovery is one record of the log, so a crash leaves the old members or the new one.
+/// After a crash, the next start repeats the recovery, or finds it complete.
 fn force_new_cluster(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeError> {
     let unusable =
         |error| ServeError::Start(StartError::Data { directory: config.data_dir.clone(), error });

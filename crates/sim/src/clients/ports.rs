@@ -18,6 +18,7 @@ use crate::property::Breach;
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
+use driftless_node::internal::{Lineage, lineage};
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{Answer, ClientRequest, Members, Node, RequestToken};
 use driftless_typed::CallError;
@@ -99,6 +100,10 @@ impl PortMember for Member<'_> {
 
     fn members(&self) -> Members {
         self.node.members()
+    }
+
+    fn lineage(&self) -> Option<Lineage> {
+        self.directory.is_none().then(|| lineage(self.node))
     }
 
     fn agreed(&self) -> Versions {

@@ -225,8 +225,12 @@ impl Cluster<'_> {
                 _ => Situation::CallerRefused,
             }),
             _ => {
-                let differs =
-                    matches!(report, Report::StateDiffers { .. } | Report::StatesUndecided { .. });
+                let differs = matches!(
+                    report,
+                    Report::StateDiffers { .. }
+                        | Report::StatesUndecided { .. }
+                        | Report::NotCompared { .. }
+                );
                 ensure!(
                     !differs || self.has_spoiled_state,
                     SameState,

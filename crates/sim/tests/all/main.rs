@@ -6,6 +6,7 @@ mod hosts;
 mod joining;
 mod majority;
 mod mutations;
+mod neighbours;
 mod outages;
 mod scenarios;
 mod simulations;

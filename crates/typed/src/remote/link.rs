@@ -3,6 +3,7 @@
 //! The failure of one request is no reason to leave a member that serves others. A request that waits
 //! for events has no time limit and no place in the window, so probes show whether its member still serves.
 
+use super::home::Home;
 use super::route::Route;
 use super::window::Window;
 use super::wire::{self, Frame, Request, WELCOME, Welcome};
@@ -36,6 +37,7 @@ const PORT_HINT: &str = "is it the port for clients, and do both sides use TLS o
 /// The way of a client to its cluster.
 pub(super) struct Link {
     cluster: u64,
+    home: Home,
     route: Route,
     connection: Option<Connection>,
     /// The number of connections so far.
@@ -92,6 +94,7 @@ impl Link {
         let route = Route::new(addresses);
         Self {
             cluster,
+            home: Home::default(),
             route,
             connection: None,
             dialled: 0,
@@ -161,6 +164,7 @@ impl Link {
         let Some((address, is_optional)) = self.route.next() else {
             return outcomes.extend(self.route.take_refusal().map(Outcome::Refused));
         };
+        self.home.note_attempt(now, &address);
         let wait_us = WAIT_US + self.route.failed_rounds().min(25) * PAUSE_MAX_US;
         let expires_at = now.after(if is_optional { GRACE_US } else { wait_us });
         let (welcome, input, mut output, attempts, window) = Default::default();
@@ -265,6 +269,9 @@ impl Link {
     fn welcomed(&mut self, now: Time, result: &Bytes) -> Result<(), CallError> {
         let welcome: Welcome = decode_tolerantly(&value_in(result)?)
             .map_err(|why| CallError::Refused(format!("its welcome cannot be decoded: {why}")))?;
+        if let Some(identity) = welcome.identity {
+            self.home.admit(now, identity, self.route.addresses())?;
+        }
         self.route.learn(&welcome);
         let it = self.connection.as_mut().expect("the welcome has arrived on it");
         if it.welcome.is_some() {

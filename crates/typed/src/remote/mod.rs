@@ -2,6 +2,7 @@
 //! time, and return bytes, so that `driftless` drives them with sockets and the simulator without.
 
 pub(crate) mod caller;
+mod home;
 pub(crate) mod hosts;
 mod link;
 pub(crate) mod port;

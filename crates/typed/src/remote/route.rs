@@ -51,6 +51,10 @@ impl Route {
         Some((self.last.clone()?, self.last == self.leader && !self.round.is_empty()))
     }
 
+    pub(super) fn addresses(&self) -> impl Iterator<Item = &String> {
+        self.given.iter().chain(self.learnt.iter().map(|(_, address)| address))
+    }
+
     /// The number of rounds in this choice in which no member has answered.
     pub(super) fn failed_rounds(&self) -> u64 {
         self.rounds
@@ -134,7 +138,7 @@ impl Route {
 }
 
 /// A member may announce with a scheme the address that the client was given without one.
-fn without_scheme(address: &str) -> &str {
+pub(super) fn without_scheme(address: &str) -> &str {
     address.split_once("://").map_or(address, |(_, rest)| rest).trim_end_matches('/')
 }
 

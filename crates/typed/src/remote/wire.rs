@@ -6,6 +6,7 @@
 use crate::entry::{Origin, failed, succeeded};
 use crate::error::CallError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use driftless_node::internal::Lineage;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -56,6 +57,22 @@ pub(super) struct Welcome {
     /// Whether this is a host that does not serve the group, and only names the hosts that do.
     #[serde(default)]
     pub(super) is_elsewhere: bool,
+    /// `None` before release 0.1.7, and on a stream, whose connection has the identity of the host.
+    #[serde(default)]
+    pub(super) identity: Option<ClusterIdentity>,
+}
+
+/// A [`Lineage`], as members and hosts send it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct ClusterIdentity {
+    pub(super) bootstrap: u64,
+    pub(super) is_successor: Option<bool>,
+}
+
+impl From<Lineage> for ClusterIdentity {
+    fn from(Lineage { bootstrap, is_successor }: Lineage) -> Self {
+        Self { bootstrap: bootstrap.0, is_successor }
+    }
 }
 
 /// The frame with which a host answers a hello that it passes to no member.

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use driftless_machine::StateMachine;
 use driftless_node::Members;
 use driftless_node::codec::Versions;
+use driftless_node::internal::Lineage;
 use driftless_node::raft::{NodeId, Time};
 use driftless_typed::internal::wire::{self, Request};
 use driftless_typed::internal::{
@@ -48,6 +49,10 @@ impl PortMember for Member {
     fn members(&self) -> Members {
         Members::default()
     }
+    fn lineage(&self) -> Option<Lineage> {
+        None
+    }
+
     fn agreed(&self) -> Versions {
         Versions::default()
     }

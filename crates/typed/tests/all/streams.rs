@@ -4,6 +4,7 @@
 mod fuzz;
 
 use bytes::{Bytes, BytesMut};
+use driftless_node::internal::Lineage;
 use driftless_node::raft::{GroupId, Time};
 use driftless_typed::internal::{
     Acceptor, CallerCache, InvalidFrame, KnownHosts, Multiplexer, StreamId, StreamRead,
@@ -61,12 +62,17 @@ impl Pair {
     fn carry_to_host(&mut self, bytes_max: usize) {
         self.host.multiplexer.receive(&self.client.transmit(bytes_max));
         let all_hosts = || vec!["a:1".into(), "b:1".into()];
-        while self.acceptor.accept(&mut self.host.multiplexer, all_hosts).unwrap().is_some() {}
+        while self
+            .acceptor
+            .accept(&mut self.host.multiplexer, Lineage::default(), all_hosts)
+            .unwrap()
+            .is_some()
+        {}
     }
 
     fn carry_to_client(&mut self, bytes_max: usize) {
         self.client.multiplexer.receive(&self.host.transmit(bytes_max));
-        self.known_hosts.handle_frames(&mut self.client.multiplexer).unwrap();
+        self.known_hosts.handle_frames(Time(0), &mut self.client.multiplexer).unwrap();
     }
 
     /// Runs both ends in a random order, until neither can continue.
@@ -225,7 +231,7 @@ fn data_beyond_the_credit_is_invalid() {
     let half_a_window = pair.host.multiplexer.take_output();
     for expected in [Ok(()), Ok(()), Err(InvalidFrame)] {
         pair.client.multiplexer.receive(&half_a_window);
-        assert_eq!(pair.known_hosts.handle_frames(&mut pair.client.multiplexer), expected);
+        assert_eq!(pair.known_hosts.handle_frames(Time(0), &mut pair.client.multiplexer), expected);
     }
 }
 
@@ -250,7 +256,10 @@ fn a_client_learns_the_hosts_only_of_its_own_cluster() {
         pair.client.multiplexer.open(cluster, GroupId(1));
         pair.carry_to_host(usize::MAX);
         pair.carry_to_client(usize::MAX);
-        assert_eq!([0, 1].map(|random| pair.known_hosts.resolve("another host", random)), expected);
+        assert_eq!(
+            [0, 1].map(|random| pair.known_hosts.resolve(Time(0), "another host", random)),
+            expected
+        );
     }
 }
 

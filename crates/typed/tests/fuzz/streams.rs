@@ -4,7 +4,8 @@
 //! The first byte of an input chooses the end. The rest is a script, whose steps have an operation, a
 //! stream and a size. So a short input can fill a window of 256 KiB.
 
-use super::GroupId;
+use driftless_node::internal::Lineage;
+use driftless_node::raft::{GroupId, Time};
 use driftless_typed::internal::wire::{Frame, WELCOME};
 use driftless_typed::internal::{
     Acceptor, InvalidFrame, KnownHosts, Multiplexer, StreamId, StreamRead,
@@ -124,9 +125,13 @@ impl End {
     fn receive(&mut self, bytes: &[u8]) -> Result<(), InvalidFrame> {
         self.multiplexer.receive(bytes);
         match &mut self.role {
-            Role::Client(known_hosts) => known_hosts.handle_frames(&mut self.multiplexer)?,
+            Role::Client(known_hosts) => {
+                known_hosts.handle_frames(Time(0), &mut self.multiplexer)?;
+            }
             Role::Host(acceptor) => {
-                while let Some(accepted) = acceptor.accept(&mut self.multiplexer, Vec::new)? {
+                while let Some(accepted) =
+                    acceptor.accept(&mut self.multiplexer, Lineage::default(), Vec::new)?
+                {
                     assert!(self.streams.insert(accepted.id), "a stream was accepted twice");
                 }
             }

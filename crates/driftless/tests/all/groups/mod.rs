@@ -6,6 +6,7 @@ mod disks;
 mod lifecycle;
 mod neighbours;
 mod operating;
+mod other_clusters;
 mod outages;
 mod placement;
 mod recovery;
@@ -37,6 +38,8 @@ enum Command {
     Wait,
     Panic,
     New,
+    /// Gives each member another state.
+    Diverge,
 }
 
 impl<const VERSION: u32> App for Counter<VERSION> {
@@ -54,6 +57,7 @@ impl<const VERSION: u32> App for Counter<VERSION> {
             Command::Wait => *GATE.wait(),
             Command::Panic => assert!(VERSION > 0, "a bug"),
             Command::New => {}
+            Command::Diverge => self.0 = fastrand::u64(..),
         }
         self.0
     }

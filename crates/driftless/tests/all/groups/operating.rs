@@ -1,6 +1,8 @@
 //! The verdict and the maintenance of hosts, in `LocalHosts`.
 
-use super::{Command, Counter, add, count, counter, create, health_where, ids, whole};
+use super::{
+    Command, Counter, Hosts, add, count, counter, create, health_where, ids, start, stop_all, whole,
+};
 use crate::support::soon;
 use driftless::raft::ChangeRefusal;
 use driftless::{
@@ -170,4 +172,21 @@ async fn an_expired_certificate_is_in_the_verdict_and_the_metrics() {
         assert!(host.prometheus().await.unwrap().contains(&line));
         host.stop().await;
     }
+}
+
+#[tokio::test]
+async fn hosts_whose_members_have_diverged_are_not_healthy() {
+    let setup = Hosts::new(3);
+    let hosts =
+        [1, 2, 3].map(|id| start(setup.builder(id).compare_every(Duration::from_millis(100))));
+    create(&hosts[0], [1, 2], &[1, 2, 3]).await;
+    whole(&hosts[0]).await;
+
+    counter(&hosts[0], 2).await.call(Command::Diverge).await.unwrap();
+    let names_group =
+        |problem: &String| problem.contains("has diverged from other hosts in group 2");
+    let health =
+        health_where(&hosts[0], |health| health.host_problems.iter().any(names_group)).await;
+    assert!(!health.is_whole());
+    stop_all(hosts).await;
 }

@@ -6,6 +6,7 @@ mod clients;
 mod events;
 mod mistakes;
 mod neighbours;
+mod other_clusters;
 mod proxy;
 mod released;
 mod restarts;

@@ -18,7 +18,8 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::Bytes;
-use driftless_node::raft::GroupId;
+use driftless_node::internal::lineage;
+use driftless_node::raft::{GroupId, Time};
 use driftless_typed::internal::{Caller, InvalidFrame, KnownHosts};
 use std::collections::BTreeMap;
 
@@ -94,7 +95,7 @@ impl Streams {
         address: &str,
     ) -> Option<Process> {
         let client = &mut self.clients[pipe.client];
-        let address = client.known.resolve(address, self.random.draw()).to_owned();
+        let address = client.known.resolve(Time(cluster.now), address, self.random.draw());
         let is_temporary = address == TEMPORARY_ADDRESS;
         if is_temporary
             && cluster.phase > Phase::Faults
@@ -196,10 +197,15 @@ impl HostClient {
         end: End,
     ) -> Result<(), InvalidFrame> {
         if end == End::Dialer {
-            return self.known.handle_frames(socket.multiplexer(end));
+            self.known.handle_frames(Time(cluster.now), socket.multiplexer(end))?;
+            if socket.multiplexer(end).is_shut_down() {
+                socket.transmit(cluster, end, Bytes::new());
+            }
+            return Ok(());
         }
         let host = socket.host;
-        socket.accept(cluster.now, || {
+        let lineage = lineage(cluster.running(host).node());
+        socket.accept(cluster.now, lineage, || {
             let addresses = client_addresses(cluster, host);
             self.has_empty_greeting |= addresses.is_empty();
             addresses

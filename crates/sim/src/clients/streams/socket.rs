@@ -15,6 +15,7 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::{Buf, Bytes, BytesMut};
+use driftless_node::internal::Lineage;
 use driftless_node::raft::GroupId;
 use driftless_typed::internal::{
     Acceptor, GroupLookup, InvalidFrame, Multiplexer, Routing, StreamId, StreamRead, route_stream,
@@ -190,11 +191,12 @@ impl Socket {
     pub(super) fn accept(
         &mut self,
         now: WorldTime,
+        lineage: Lineage,
         mut all_hosts: impl FnMut() -> Vec<String>,
     ) -> Result<(), InvalidFrame> {
         let at = End::Acceptor as usize;
         while let Some(accepted) =
-            self.acceptor.accept(&mut self.multiplexers[at], &mut all_hosts)?
+            self.acceptor.accept(&mut self.multiplexers[at], lineage, &mut all_hosts)?
         {
             let stream = self.stream(accepted.id);
             assert!(accepted.cluster_matches, "a stream arrives for another cluster");

@@ -12,12 +12,13 @@ use crate::describe::list;
 use crate::property::{Check, ensure};
 use crate::random::Random;
 use crate::report::HostSituation;
+use crate::standalone::{copy_of, failed};
 use driftless_host::internal::{BackupFile, Command, Files, Import, MemberEvent, restore};
 use driftless_node::codec::Versions;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Options};
 use driftless_node::raft::{GroupId, NodeId, Position};
-use spare_hosts::{SpareHosts, failed};
+use spare_hosts::SpareHosts;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::Cursor;
 
@@ -180,15 +181,4 @@ pub(super) fn rehearse_recovery(cluster: &mut Cluster<'_>) -> Check {
         }
     }
     Ok(())
-}
-
-/// The files of `disk` after a power cut, on a disk without faults.
-fn copy_of(disk: &MemoryDisk, seed: u64) -> MemoryDisk {
-    let crashed = disk.fork();
-    crashed.crash(seed);
-    let copy = MemoryDisk::new();
-    for name in crashed.names() {
-        copy.put(&name, &crashed.contents(&name).expect("the file is listed"));
-    }
-    copy
 }

@@ -1,24 +1,16 @@
 //! The hosts of a rehearsal: unmodified `HostCore`s with the default options, whose links and disks take no time.
 
-use crate::property::{Breach, Check, Property};
+use crate::property::Check;
 use crate::random::Random;
 use crate::stall::Stall;
-use bytes::Bytes;
-use driftless_host::internal::{
-    Command, DIRECTORY, Files, HostAction, HostCore, HostEvent, LogPort, LogTask, MemberEvent,
-    Settings, Survey, erased,
-};
+use crate::standalone::{Launch, Standalone, StandaloneHost, failed};
+use driftless_host::internal::{Command, DIRECTORY, HostAction, HostEvent, MemberEvent, Survey};
 use driftless_node::internal::MemberOptions;
+use driftless_node::log::Options;
 use driftless_node::log::memory::MemoryDisk;
-use driftless_node::log::{Log, Options};
-use driftless_node::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless_node::raft::{GroupId, LogTerms, Moment, NodeId, Time};
 use driftless_node::{ClientRequest, LinkId, RequestToken};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
-use std::io::{Cursor, Read};
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
 
 /// How often hosts dial again, and conditions are checked.
 const POLL_US: u64 = 500_000;
@@ -36,13 +28,9 @@ pub(super) struct SpareHosts {
 }
 
 struct SpareHost {
-    core: HostCore,
-    log: LogPort,
-    log_tasks: Vec<LogTask>,
+    process: StandaloneHost,
     disk: MemoryDisk,
-    events: Vec<HostEvent>,
     dialled: BTreeSet<NodeId>,
-    machines: BTreeMap<GroupId, Opaque>,
 }
 
 impl SpareHosts {
@@ -58,32 +46,15 @@ impl SpareHosts {
     }
 
     pub(super) fn start(&mut self, id: NodeId, disk: MemoryDisk) -> Check {
-        let files = Files::open(disk.clone()).map_err(failed)?;
-        let (log, stored) = LogPort::new(
-            Log::open(files.for_log(), None, self.log_options.clone()).map_err(failed)?,
-        );
-        let settings = Settings {
+        let process = StandaloneHost::start(Launch {
+            disk: disk.clone(),
+            log_options: self.log_options.clone(),
             options: MemberOptions::new(id),
-            factory: Arc::new(|_, _| Some(erased(Opaque::default()))),
-            machines: Vec::new(),
-            problem: Arc::new(|| None),
-            client_address: String::new(),
             adds_itself: false,
-            waking_max: 256,
-            throttle: Arc::new(|frozen| frozen),
-        };
-        let moment = Moment { now: self.now, random: self.random.draw() };
-        let core = HostCore::new(settings, files, stored, moment).map_err(failed)?;
-        let host = SpareHost {
-            core,
-            log,
-            log_tasks: Vec::new(),
-            disk,
-            events: Vec::new(),
-            dialled: BTreeSet::new(),
-            machines: BTreeMap::new(),
-        };
-        self.hosts.insert(id, host);
+            sync_us: 0,
+            moment: Moment { now: self.now, random: self.random.draw() },
+        })?;
+        self.hosts.insert(id, SpareHost { process, disk, dialled: BTreeSet::new() });
         self.flush(id)
     }
 
@@ -100,7 +71,7 @@ impl SpareHosts {
     }
 
     pub(super) fn send(&mut self, id: NodeId, group: GroupId, event: MemberEvent) {
-        self.host(id).events.push(HostEvent::Member(group, event));
+        self.host(id).process.receive(HostEvent::Member(group, event));
     }
 
     pub(super) fn propose(&mut self, id: NodeId, command: &Command) {
@@ -138,8 +109,7 @@ impl SpareHosts {
 
     /// Gives the next hosts with work a turn.
     pub(super) fn step(&mut self) -> Check {
-        let due_at =
-            |host: &SpareHost| if host.events.is_empty() { host.core.deadline() } else { Time(0) };
+        let due_at = |host: &SpareHost| host.process.due_at();
         self.now =
             self.hosts.values().map(due_at).min().unwrap_or_default().max(self.now.after(100));
         let due: Vec<NodeId> = self
@@ -154,8 +124,8 @@ impl SpareHosts {
     /// The survey of the first of `ids`, which are the running hosts of one cluster.
     pub(super) fn survey(&self, ids: &[NodeId]) -> Survey {
         let mut survey = Survey::default();
-        let reports = ids.iter().map(|id| (*id, self.hosts[id].core.report())).collect();
-        survey.add_round(self.hosts[&ids[0]].core.directory().read(Clone::clone), reports);
+        let reports = ids.iter().map(|id| (*id, self.hosts[id].process.core.report())).collect();
+        survey.add_round(self.hosts[&ids[0]].process.core.directory().read(Clone::clone), reports);
         survey
     }
 
@@ -166,22 +136,23 @@ impl SpareHosts {
     }
 
     pub(super) fn check_serving(&self, ids: &[NodeId]) -> Result<(), String> {
-        let waiting = ids.iter().find(|id| !self.hosts[id].core.is_serving());
+        let waiting = ids.iter().find(|id| !self.hosts[id].process.core.is_serving());
         waiting.map_or(Ok(()), |id| Err(format!("host {id} does not serve.")))
     }
 
     pub(super) fn has_members(&self, id: NodeId) -> bool {
-        !self.hosts[&id].machines.is_empty()
+        !self.hosts[&id].process.machines.is_empty()
     }
 
     /// The snapshot that the member of `group` has loaded last.
     pub(super) fn state(&self, id: NodeId, group: GroupId) -> Result<Vec<u8>, String> {
-        let state = self.hosts[&id].machines.get(&group).map(|machine| machine.bytes().clone());
+        let state =
+            self.hosts[&id].process.machines.get(&group).map(|machine| machine.bytes().clone());
         state.ok_or_else(|| format!("host {id} starts no member of group {}.", group.0))
     }
 
     pub(super) fn log(&self, id: NodeId, group: GroupId) -> Option<&LogTerms> {
-        Some(self.hosts[&id].core.node(group)?.raft().log_terms())
+        Some(self.hosts[&id].process.core.node(group)?.raft().log_terms())
     }
 
     fn host(&mut self, id: NodeId) -> &mut SpareHost {
@@ -197,109 +168,41 @@ impl SpareHosts {
                 self.last_number += 1;
                 let link = LinkId(self.last_number);
                 self.links.insert(link, [from, to]);
-                self.host(from).events.push(HostEvent::Connected(link, to));
-                self.host(to).events.push(HostEvent::Accepted(link));
+                self.host(from).process.receive(HostEvent::Connected(link, to));
+                self.host(to).process.receive(HostEvent::Accepted(link));
             }
         }
     }
 
     fn close(&mut self, link: LinkId) {
         for end in self.links.remove(&link).into_iter().flatten() {
-            self.host(end).events.push(HostEvent::Closed(link));
+            self.host(end).process.receive(HostEvent::Closed(link));
         }
     }
 
     fn flush(&mut self, id: NodeId) -> Check {
         let now = self.now;
-        let SpareHost { core, events, .. } = self.host(id);
-        for event in events.drain(..) {
-            core.handle(now, event);
-        }
-        let mut actions = Vec::new();
-        core.flush(now, Duration::ZERO, &mut actions);
-        for action in actions {
-            self.execute(id, action)?;
-        }
-        let SpareHost { log, log_tasks, events, .. } = self.host(id);
-        let has_tasks = !log_tasks.is_empty();
-        let report = log.run(log_tasks).report;
-        if has_tasks || !report.done.is_empty() {
-            events.push(HostEvent::Log(report));
-        }
-        Ok(())
+        let actions = self.host(id).process.turn(now);
+        actions.into_iter().try_for_each(|action| self.execute(id, action))
     }
 
     fn execute(&mut self, id: NodeId, action: HostAction) -> Check {
         match action {
-            HostAction::Log(task) => self.host(id).log_tasks.push(task),
-            HostAction::Run(job) => {
-                self.host(id)
-                    .events
-                    .push(HostEvent::Done { done: Box::new(job.run()), busy_us: 0 });
-            }
             HostAction::Write(link, frame) => {
                 if let Some(&to) =
                     self.links.get(&link).into_iter().flatten().find(|end| **end != id)
                 {
-                    self.host(to).events.push(HostEvent::Frame(link, frame.parts.concat().into()));
+                    self.host(to)
+                        .process
+                        .receive(HostEvent::Frame(link, frame.parts.concat().into()));
                 }
             }
             HostAction::Close(link) => self.close(link),
             HostAction::Dial(peer, _) => _ = self.host(id).dialled.insert(peer),
             HostAction::HangUp(peer) => _ = self.host(id).dialled.remove(&peer),
-            HostAction::Started(group, reader) => {
-                self.host(id)
-                    .machines
-                    .insert(group, *reader.downcast().expect("the factory has returned it"));
-            }
             HostAction::Stop(reason) => return Err(failed(format!("host {id} stops: {reason}"))),
             _ => {}
         }
-        Ok(())
-    }
-}
-
-pub(super) fn failed(error: impl Display) -> Breach {
-    Breach(Property::Starts, format!("a rehearsal fails: {error}"))
-}
-
-/// Keeps any snapshot, and ignores commands. The machines of the workload would report to the checks of the cluster.
-#[derive(Clone, Default)]
-struct Opaque(Arc<Mutex<Vec<u8>>>);
-
-impl Opaque {
-    fn bytes(&self) -> MutexGuard<'_, Vec<u8>> {
-        self.0.lock().expect("the machine does not panic")
-    }
-}
-
-impl StateMachine for Opaque {
-    type Reader = Self;
-
-    fn open(&mut self) -> Durable {
-        Durable::default()
-    }
-
-    fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        vec![Bytes::new(); batch.commands.len()]
-    }
-
-    fn reader(&self) -> Self {
-        self.clone()
-    }
-
-    fn newest_version(&self) -> u32 {
-        u32::MAX
-    }
-
-    fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        Box::new(Cursor::new(self.bytes().clone()))
-    }
-
-    fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
-        let mut bytes = self.bytes();
-        bytes.clear();
-        snapshot.read_to_end(&mut bytes)?;
         Ok(())
     }
 }

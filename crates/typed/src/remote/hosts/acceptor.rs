@@ -3,6 +3,7 @@
 use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer, StreamId};
 use crate::error::CallError;
 use crate::remote::wire::refusal_frame;
+use driftless_node::internal::Lineage;
 use driftless_node::raft::GroupId;
 
 /// Accepts the streams of one connection.
@@ -35,12 +36,17 @@ impl Acceptor {
     pub fn accept(
         &mut self,
         connection: &mut Multiplexer,
+        lineage: Lineage,
         all_hosts: impl FnOnce() -> Vec<String>,
     ) -> Result<Option<AcceptedStream>, InvalidFrame> {
         while let Some(frame) = connection.next_control_frame()? {
             match frame {
                 ControlFrame::Open { stream, cluster, group } => {
                     let cluster_matches = cluster == self.cluster;
+                    if cluster_matches {
+                        // For each stream, because the client may have followed a restore meanwhile.
+                        connection.send_identity(lineage.into());
+                    }
                     // A client of another cluster must keep the addresses of its own hosts.
                     if !self.has_accepted && cluster_matches {
                         connection.send_hosts(self.sent_hosts.insert(all_hosts()));
@@ -52,17 +58,23 @@ impl Acceptor {
                     let why = "this is a host of many groups: connect with `HostClient`";
                     connection.refuse_connection(&refusal_frame(&CallError::Refused(why.into())));
                 }
-                // Only hosts send addresses.
-                ControlFrame::Hosts { .. } => {}
+                // Only hosts send these frames.
+                ControlFrame::Identity(_) | ControlFrame::Hosts { .. } => {}
             }
         }
         Ok(None)
     }
 
     /// Sends the client the addresses of all hosts again, if they have changed.
-    pub fn update_hosts(&mut self, connection: &mut Multiplexer, all_hosts: &[String]) {
+    pub fn update_hosts(
+        &mut self,
+        connection: &mut Multiplexer,
+        lineage: Lineage,
+        all_hosts: &[String],
+    ) {
         if let Some(sent) = self.sent_hosts.as_mut().filter(|sent| *sent != all_hosts) {
             all_hosts.clone_into(sent);
+            connection.send_identity(lineage.into());
             connection.send_hosts(all_hosts);
         }
     }

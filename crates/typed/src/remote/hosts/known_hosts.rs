@@ -1,8 +1,10 @@
 //! The hosts that a `HostClient` knows, and the order in which the caller of a group tries them.
 
 use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer};
+use crate::entry::failed;
 use crate::remote::caller::Caller;
-use driftless_node::raft::GroupId;
+use crate::remote::home::Home;
+use driftless_node::raft::{GroupId, Time};
 
 /// In the addresses of a group's caller, this stands for a random host. Error messages show it.
 const ANOTHER_HOST: &str = "another host";
@@ -14,6 +16,7 @@ const ANOTHER_HOST: &str = "another host";
 /// first if it has no such connection, or if that connection is shut down.
 pub struct KnownHosts {
     cluster: u64,
+    home: Home,
     /// The addresses from the application. They never change.
     given: Vec<String>,
     /// The addresses that a host has named last.
@@ -23,7 +26,7 @@ pub struct KnownHosts {
 impl KnownHosts {
     /// The state of a client of the cluster with this ID, which has hosts at some of these addresses.
     pub fn new(cluster: u64, given: Vec<String>) -> Self {
-        Self { cluster, given, learnt: Vec::new() }
+        Self { cluster, home: Home::default(), given, learnt: Vec::new() }
     }
 
     /// The addresses from the application.
@@ -48,25 +51,42 @@ impl KnownHosts {
     }
 
     /// The address to connect to, when a caller asks for `address`. `random` is any random number.
-    pub fn resolve<'a>(&'a self, address: &'a str, random: u64) -> &'a str {
-        if address != ANOTHER_HOST {
+    pub fn resolve(&mut self, now: Time, address: &str, random: u64) -> String {
+        let resolved = if address != ANOTHER_HOST {
             address
+        } else if let Some(untried) = self.learnt.iter().find(|it| self.home.must_try(it)) {
+            untried
         } else if self.learnt.is_empty() {
             &self.given[0]
         } else {
             &self.learnt[(random % self.learnt.len() as u64) as usize]
-        }
+        };
+        self.home.note_attempt(now, resolved);
+        resolved.to_owned()
     }
 
     /// The address of some host. `random` is any random number.
-    pub fn any(&self, random: u64) -> &str {
-        self.resolve(ANOTHER_HOST, random)
+    pub fn any(&mut self, now: Time, random: u64) -> String {
+        self.resolve(now, ANOTHER_HOST, random)
     }
 
     /// Processes all frames that a connection to a host has [received](Multiplexer::receive).
-    pub fn handle_frames(&mut self, connection: &mut Multiplexer) -> Result<(), InvalidFrame> {
-        while let Some(frame) = connection.next_control_frame()? {
+    pub fn handle_frames(
+        &mut self,
+        now: Time,
+        connection: &mut Multiplexer,
+    ) -> Result<(), InvalidFrame> {
+        // After a refusal, the remaining frames are those of another cluster.
+        while !connection.is_shut_down()
+            && let Some(frame) = connection.next_control_frame()?
+        {
             match frame {
+                ControlFrame::Identity(identity) => {
+                    let known = self.given.iter().chain(&self.learnt);
+                    if let Err(error) = self.home.admit(now, identity, known) {
+                        connection.refuse_streams(&failed(&error));
+                    }
+                }
                 // A host that is starting knows no addresses yet.
                 ControlFrame::Hosts { addresses } if addresses.is_empty() => {}
                 ControlFrame::Hosts { addresses } => self.learnt = split_addresses(&addresses),

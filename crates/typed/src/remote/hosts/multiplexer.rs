@@ -4,7 +4,9 @@
 //! protocol, with the number of its stream. The receiver grants credit for the bytes that it has read, so
 //! a stream that is not read blocks no other stream (`docs/contributors/typed-format.md`).
 
-use crate::remote::wire::{Frame, WELCOME};
+use crate::encoding::decode_tolerantly;
+use crate::entry::{succeeded, value_in};
+use crate::remote::wire::{ClusterIdentity, Frame, WELCOME};
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use driftless_node::raft::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +17,7 @@ const DATA: u8 = 2;
 const CREDIT: u8 = 3;
 const CLOSE: u8 = 4;
 const HOSTS: u8 = 5;
+const IDENTITY: u8 = 6;
 
 /// One end of a connection, without its socket.
 ///
@@ -71,6 +74,8 @@ pub struct InvalidFrame;
 pub(super) enum ControlFrame {
     /// The other end has opened a stream to a group of the cluster with this ID.
     Open { stream: StreamId, cluster: u64, group: GroupId },
+    /// The identity of the host's cluster. A host before release 0.1.7 sends none.
+    Identity(ClusterIdentity),
     /// The client addresses of all hosts, separated by commas.
     Hosts { addresses: String },
     /// The other end uses the protocol of a single group. This is its hello, or its refusal.
@@ -85,6 +90,8 @@ struct Stream {
     owed_credit_bytes: usize,
     /// The bytes that were written, and for which this end has no new credit yet.
     in_flight_bytes: usize,
+    /// Whether any bytes have arrived.
+    has_received: bool,
     /// Whether the other end has closed the stream, or the connection is shut down.
     has_ended: bool,
 }
@@ -233,10 +240,20 @@ impl Multiplexer {
                     let addresses = String::from_utf8(body.into()).map_err(|_| InvalidFrame)?;
                     return Ok(Some(ControlFrame::Hosts { addresses }));
                 }
+                IDENTITY => {
+                    let value = value_in(&body).map_err(|_| InvalidFrame)?;
+                    let identity = decode_tolerantly(&value).map_err(|_| InvalidFrame)?;
+                    return Ok(Some(ControlFrame::Identity(identity)));
+                }
                 kind => self.receive_for_stream(id, kind, body)?,
             }
         }
         Ok(None)
+    }
+
+    /// Tells a client the identity of the cluster. Earlier releases ignore this kind of frame.
+    pub(super) fn send_identity(&mut self, identity: ClusterIdentity) {
+        self.send(StreamId(0), IDENTITY, &succeeded(&identity).expect("it has only numbers"));
     }
 
     /// Tells a client the addresses of all hosts.
@@ -253,14 +270,15 @@ impl Multiplexer {
         }
     }
 
-    /// Lets each stream read `refusal` as the answer to its hello, and shuts down.
+    /// Lets each new stream read `refusal` as the answer to its hello, and shuts down. The other streams only end,
+    /// because they may be in the middle of an answer.
     pub(super) fn refuse_streams(&mut self, refusal: &[u8]) {
         if self.is_shut_down {
             return;
         }
         let mut frame = Vec::new();
         Frame::put(&mut frame, WELCOME, |out| out.put_slice(refusal));
-        for stream in self.streams.values_mut() {
+        for stream in self.streams.values_mut().filter(|stream| !stream.has_received) {
             stream.unread.put_slice(&frame);
         }
         self.shut_down();
@@ -295,6 +313,7 @@ impl Multiplexer {
                     return Err(InvalidFrame);
                 }
                 stream.unread.put_slice(&body);
+                stream.has_received = true;
                 self.readable.insert(id);
             }
             CREDIT => {

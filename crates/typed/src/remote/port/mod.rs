@@ -21,6 +21,7 @@ use crate::error::{CallError, command_error, read_error, unavailable};
 use crate::feed::{Cursor, Delivery};
 use bytes::{Bytes, BytesMut};
 use driftless_node::codec::{Version, Versions};
+use driftless_node::internal::Lineage;
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{MemberKind, Members, RequestError};
 use slab::Slab;
@@ -44,6 +45,8 @@ pub trait PortMember {
     fn ids(&self) -> (NodeId, Option<NodeId>);
     /// The members, as far as this member has applied the log.
     fn members(&self) -> Members;
+    /// The identity of the cluster. `None` in a hosted group.
+    fn lineage(&self) -> Option<Lineage>;
     /// The versions that they have agreed on.
     fn agreed(&self) -> Versions;
     /// The client address of a member, from the replicated state.
@@ -102,8 +105,9 @@ pub struct Port {
     waiting: Option<output::Waiting>,
     /// The commands that wait for an agreement on versions, and until when.
     early: Vec<(Ticket, Admitted, Time)>,
-    /// The addresses that the connections know.
+    /// The addresses and the identity that the connections know.
     addresses: Vec<(u64, String)>,
+    lineage: Option<Lineage>,
     is_announcing: bool,
 }
 
@@ -167,6 +171,7 @@ impl Port {
             waiting: None,
             early,
             addresses,
+            lineage: None,
             is_announcing,
         }
     }
@@ -316,7 +321,8 @@ impl Port {
             }
         }
         let addresses = addresses(member);
-        if addresses != self.addresses {
+        if addresses != self.addresses || member.lineage() != self.lineage {
+            self.lineage = member.lineage();
             self.addresses = addresses;
             let welcome = self.welcome(member);
             let served = self.connections.iter_mut().filter(|(_, it)| it.stage == Stage::Serving);
@@ -369,6 +375,7 @@ impl Port {
             opens_plain: true,
             checks_marks: true,
             is_elsewhere: false,
+            identity: member.lineage().map(Into::into),
         };
         succeeded(&welcome).expect("it has numbers and texts")
     }
