@@ -162,7 +162,7 @@ impl Peers {
             if is_being_checked || self.is_known_copy(peer, reply.disk) {
                 return self.end_handshake(link, actions);
             }
-            return self.refused(link, peer, reply.cluster_id, refusal, view, actions);
+            return self.refused(link, peer, reply, refusal, view, actions);
         }
         if !is_peer {
             let HelloReply { node_id: answered, cluster_id, .. } = *reply;
@@ -198,7 +198,7 @@ impl Peers {
         &mut self,
         link: LinkId,
         peer: NodeId,
-        cluster_id: u64,
+        reply: &HelloReply,
         refusal: HelloRefusal,
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
@@ -208,7 +208,10 @@ impl Peers {
         let change = self.closed(link, actions);
         // Only members of the same cluster can know an earlier state of this member.
         let stop = match refusal {
-            _ if cluster_id != self.identity.cluster_id || self.is_outsider(peer, view) => None,
+            _ if reply.cluster_id != self.identity.cluster_id || self.is_outsider(peer, view) => {
+                None
+            }
+            _ if self.has_no_history(reply) => None,
             HelloRefusal::Removed => Some(StopReason::Removed),
             HelloRefusal::OlderDisk => Some(StopReason::OlderDisk { peer }),
             HelloRefusal::Incarnation if self.opened_as_replacement.contains(&link) => None,
@@ -295,7 +298,7 @@ impl Peers {
         }
         match (self.sender(link), reply.refusal.filter(is_about_disk)) {
             (Some(peer), Some(refusal)) if peer == reply.node_id && is_accepted(peer) => {
-                self.refused(link, peer, reply.cluster_id, refusal, view, actions)
+                self.refused(link, peer, reply, refusal, view, actions)
             }
             _ => self.close(link, FrameFault::OutOfTurn, actions),
         }
@@ -388,7 +391,7 @@ impl Peers {
     }
 
     /// The reply to a peer that supports `version`.
-    fn hello_reply(
+    pub(super) fn hello_reply(
         &self,
         refusal: Option<HelloRefusal>,
         version: Version,

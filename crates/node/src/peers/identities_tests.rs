@@ -6,6 +6,7 @@ use super::*;
 use crate::apply::applied_members::AppliedMembers;
 use crate::port::StopReason;
 use driftless_codec::frame::{DiskOrigin, HelloRefusal, HelloReply};
+use driftless_codec::{BootstrapId, Version};
 use driftless_raft::{Index, Membership, Position, Term};
 
 #[test]
@@ -219,7 +220,7 @@ fn a_readmitted_member_stops_only_if_no_quorum_can_accept_it() {
                 a.open(LinkId(9), C, false, group.view(A), &mut actions);
             }
             let refusal = HelloRefusal::Incarnation;
-            a.refused(LinkId(at as u64), peer, 9, refusal, group.view(A), &mut actions);
+            a.refused(LinkId(at as u64), peer, &reply_of_b(), refusal, group.view(A), &mut actions);
         }
         let stop = |it: &Action| matches!(it, Action::Stop(StopReason::UnknownIncarnation { .. }));
         assert_eq!(actions.iter().any(stop), stops, "{refusals:?}: {actions:?}");
@@ -236,13 +237,46 @@ fn a_readmitted_member_stops_only_if_no_quorum_can_accept_it() {
             a.refused(
                 LinkId(peer.0),
                 peer,
-                9,
+                &reply_of_b(),
                 HelloRefusal::Incarnation,
                 group.view(A),
                 &mut actions,
             );
         }
         assert_eq!(actions.iter().any(|it| matches!(it, Action::Stop(_))), stops, "{actions:?}");
+    }
+}
+
+fn reply_of_b() -> HelloReply {
+    links(B, 22, &[]).hello_reply(None, Version::NEWEST, Group::new().view(B))
+}
+
+#[test]
+fn only_a_peer_that_may_have_entries_stops_an_established_member() {
+    let empty = 1 << 32;
+    let established = empty + 1;
+    for (own, founding, version, stops) in [
+        (established, established, Version::NEWEST, true),
+        (established, 0, Version::FIRST, true),
+        (empty, empty, Version::NEWEST, true),
+        (empty, established, Version::NEWEST, true),
+        (established, empty, Version::NEWEST, false),
+        (established, 0, Version::NEWEST, false),
+    ] {
+        let mut a = links(A, 11, &[]);
+        a.cluster.known.founding = BootstrapId(own);
+        let reply = HelloReply { founding, version, ..reply_of_b() };
+        let mut actions = Vec::new();
+        a.refused(
+            LinkId(1),
+            B,
+            &reply,
+            HelloRefusal::OlderDisk,
+            Group::new().view(A),
+            &mut actions,
+        );
+        let has_stopped = actions.iter().any(|action| matches!(action, Action::Stop(_)));
+        assert_eq!(has_stopped, stops, "{own:x}, {reply:?}");
     }
 }
 

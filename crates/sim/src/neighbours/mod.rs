@@ -24,13 +24,14 @@ pub fn run_with_neighbours(seed: u64) -> Option<Failure> {
     let mut site = Site::new(random, has_hosts);
 
     // Hosts are recovered by way of a backup, which `operator/rehearsals` covers.
-    let procedure = match site.random.below(if has_hosts { 7 } else { 10 }) {
+    let procedure = match site.random.below(if has_hosts { 8 } else { 11 }) {
         0..3 => start_copies,
         3 => grow_the_list,
         4 => wipe_the_founder,
         5 => replace_a_running_member,
         6 => move_a_member,
-        7 => recover_in_place,
+        7 => reuse_an_address,
+        8 => recover_in_place,
         _ => recover_a_copy,
     };
     let breach = procedure(&mut site).and_then(|()| restart_alone(&mut site)).err()?;
@@ -192,6 +193,30 @@ fn move_a_member(site: &mut Site) -> Check {
 
     use_cluster(site, &others)?;
     site.start(to)
+}
+
+/// Another deployment has the same name and IDs. Its last member starts at the address of a stopped original.
+fn reuse_an_address(site: &mut Site) -> Check {
+    start_cluster(site, 3, 3)?;
+    let parked = 3 + ELSEWHERE;
+    site.end(3);
+    site.copy(3, parked);
+    site.originals.remove(&3);
+
+    let list = List::from([(NodeId(1), 1 + ELSEWHERE), (NodeId(2), 2 + ELSEWHERE), (NodeId(3), 3)]);
+    for id in [1, 2] {
+        site.start_empty(NodeId(id), &list, StartMode::Bootstrap)?;
+    }
+    site.run_for(3 * SECOND)?;
+    site.start_empty(NodeId(3), &list, StartMode::Bootstrap)?;
+    for _ in 0..4 {
+        use_cluster(site, &[1, 2])?;
+    }
+
+    site.end(3);
+    site.copy(parked, 3);
+    site.originals.insert(3);
+    site.start(3)
 }
 
 /// Ends all neighbours. The originals must serve without a repair, before and after they restart.
