@@ -64,8 +64,7 @@ fn verdict(change: impl FnOnce(&mut [Member])) -> String {
     let mut members = healthy();
     change(&mut members);
     let Verdict { state, survives, problems, .. } = judge(&mut members);
-    let problem =
-        |it: &Problem| format!(" {}:{}", it.cause.name(), it.member.as_deref().unwrap_or(""));
+    let problem = |it: &Problem| format!(" {}:{}", it.name(), it.member.as_deref().unwrap_or(""));
     format!("{} {survives}{}", state.name(), problems.iter().map(problem).collect::<String>())
 }
 

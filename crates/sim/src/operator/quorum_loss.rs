@@ -154,8 +154,8 @@ fn recover_from(cluster: &mut Cluster<'_>, id: NodeId) -> Result<(), Breach> {
     let checked = member.durable.recover(id, &found);
     cluster.enforce(checked, (0, 0))?;
     let (record, recovered) = recovery(&identity, &found).map_err(|why| cannot(&why))?;
-    log.append(std::slice::from_ref(&record)).map_err(|why| cannot(&why))?;
     log.know_cluster(cluster_after_recovery(&identity)).map_err(|why| cannot(&why))?;
+    log.append(std::slice::from_ref(&record)).map_err(|why| cannot(&why))?;
     let member = cluster.members.get_mut(&id).expect("a member of this world");
     member.durable.written(&record);
     cluster.announce(EventKind::Repair, || format!("member {id} is recovered: {recovered:?}"));

@@ -105,10 +105,17 @@ fn each_impairment_reaches_single_members_and_hosts() {
         ] {
             assert!(3 * report_with(Some(kind)).of(rarer) < 2 * usual.of(rarer), "{kind:?}");
         }
-        assert_eq!(
-            report_with(Some(ImpairmentKind::FailedMachine { member: 1 })).of(Situation::Restart),
-            1
-        );
+
+        // The report would also count the restarts by the operator, which come after the faults.
+        let mut scenario: Scenario = healthy.clone();
+        let failure = ImpairmentKind::FailedMachine { member: 1 };
+        scenario.impairments.push(Impairment::new(2_000_000..active_us, failure));
+        let mut restarts = 0;
+        let count =
+            |line: &str| restarts += u64::from(line.contains(" 8.000000 s  member 1 starts"));
+        let outcome = world_of_groups(scenario, Clients::default).narrated(Box::new(count)).run();
+        assert_eq!(outcome.failure, None);
+        assert_eq!(restarts, 1);
     }
 }
 

@@ -199,7 +199,7 @@ impl HostClient {
         if end == End::Dialer {
             self.known.handle_frames(Time(cluster.now), socket.multiplexer(end))?;
             if socket.multiplexer(end).is_shut_down() {
-                socket.transmit(cluster, end, Bytes::new());
+                socket.refuse(cluster);
             }
             return Ok(());
         }

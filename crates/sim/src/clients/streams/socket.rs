@@ -42,6 +42,8 @@ pub(super) struct Socket {
     streams: BTreeMap<StreamId, Stream>,
     /// The bytes that were sent in either direction and have not arrived, lost bytes included.
     in_flight_bytes: usize,
+    /// Whether the client has refused the host, which may have lost its disk and so names no cluster.
+    is_refused: bool,
 }
 
 struct Stream {
@@ -60,6 +62,7 @@ struct StreamEnd {
     is_blocked: bool,
     /// The bytes that the other end has written, and that this end has not read.
     expected: BytesMut,
+    has_read: bool,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -88,6 +91,7 @@ impl Socket {
             pipes: [Pipe { client, number, busy_until: Some(0) }; 2],
             streams: BTreeMap::new(),
             in_flight_bytes: 0,
+            is_refused: false,
         }
     }
 
@@ -182,6 +186,12 @@ impl Socket {
         }
     }
 
+    /// The client has shut its end down because of the host's identity.
+    pub(super) fn refuse(&mut self, cluster: &mut Cluster<'_>) {
+        self.is_refused = true;
+        self.transmit(cluster, End::Dialer, Bytes::new());
+    }
+
     pub(super) fn receive(&mut self, end: End, bytes: &[u8]) {
         self.in_flight_bytes -= bytes.len();
         self.multiplexer(end).receive(bytes);
@@ -265,13 +275,18 @@ impl Socket {
                     Bytes::new()
                 }
             };
-            ensure!(
-                own.expected.starts_with(&bytes),
-                AnsweredOnce,
-                "stream {} reads bytes that were not written",
-                id.0
-            );
-            own.expected.advance(bytes.len());
+            if own.expected.starts_with(&bytes) {
+                own.expected.advance(bytes.len());
+            } else {
+                let is_refusal = self.is_refused && end == End::Dialer && !own.has_read;
+                ensure!(
+                    is_refusal,
+                    AnsweredOnce,
+                    "stream {} reads bytes that were not written",
+                    id.0
+                );
+            }
+            own.has_read = true;
             let replica = Replica { process: self.host, group: stream.group };
             arrivals.push(Arrival { replica, pipe: stream.pipe, bytes });
         }
