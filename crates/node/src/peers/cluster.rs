@@ -87,6 +87,11 @@ impl ClusterView {
         self.foreign.get(&peer).is_some_and(|(_, founding)| BootstrapId(*founding).is_complete())
     }
 
+    /// Whether the last reply of `peer` has named another bootstrap than this member now has.
+    pub(super) fn has_reported_other_bootstrap(&self, peer: NodeId) -> bool {
+        self.reported_by_peers.get(&peer).is_some_and(|id| id.differs_from(self.known.founding))
+    }
+
     /// Whether this process of `peer` is known to belong to another bootstrap.
     pub(super) fn is_other_bootstrap(&self, peer: NodeId, disk: DiskId) -> bool {
         let other = self.other_bootstraps.get(&peer);
@@ -137,6 +142,7 @@ impl Peers {
         if reported.is_complete() {
             known.founding = reported;
             actions.push(Action::Log(LogJob::KnowCluster(known.clone())));
+            self.mark_due();
         }
         true
     }

@@ -1,6 +1,6 @@
 //! Clusters with the same name that were bootstrapped separately.
 
-use super::tests::{A, B, Group, SETUP, call, hello, is_accepted, split};
+use super::tests::{A, B, Group, SETUP, call, hello, is_accepted, links, split};
 use super::*;
 use driftless_codec::BootstrapId;
 use driftless_raft::Membership;
@@ -46,6 +46,20 @@ fn members_of_two_foundings_refuse_each_other() {
         // From now on, B refuses this data directory of A, and accepts only a new one.
         assert!(!is_accepted(&mut b, &group, hello(11)));
         assert!(is_accepted(&mut b, &group, hello(12)));
+    }
+}
+
+#[test]
+fn a_new_member_keeps_only_the_links_to_the_bootstrap_that_it_learns() {
+    for (random, keeps_link) in [(2, true), (3, false)] {
+        let mut a = links(A, 11, &[]);
+        let mut b = founder(B, 22, &[A, B], 2);
+        call(&mut a, &mut b);
+        assert!(a.reaches(B));
+
+        a.cluster.known.founding = BootstrapId::by(&Membership::of([A, B])).completed(random);
+        a.update(Time(0), 0, Group::new().view(A), &mut Vec::new());
+        assert_eq!(a.reaches(B), keeps_link);
     }
 }
 

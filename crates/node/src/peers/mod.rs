@@ -209,6 +209,9 @@ impl Peers {
         let mut gone =
             self.dialling.update(now, election_timeout_us, view, known, &callers, actions);
         gone.extend(self.identities.take_replaced_members(view.in_force));
+        // A new member has accepted these peers before it knew its own bootstrap ID.
+        let is_other = |peer: &&NodeId| self.cluster.has_reported_other_bootstrap(**peer);
+        gone.extend(self.outbound.keys().filter(is_other));
         let links_with = |peer| [self.inbound.get(&peer), self.outbound.get(&peer)];
         let mut to_close: Vec<LinkId> =
             gone.into_iter().flat_map(links_with).flatten().copied().collect();

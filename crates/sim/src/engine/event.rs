@@ -221,6 +221,8 @@ pub(crate) enum FaultEnd {
     Resume(Process),
     Restart(Process),
     RestoreOldDisk(NodeId),
+    /// The operator replaces the old disk of a process that does not stop by itself.
+    ReplaceOldDisk(Process),
     /// Not an end, but the delayed beginning of a fault.
     Isolate(NodeId, u64),
     DiskSpeed(NodeId),

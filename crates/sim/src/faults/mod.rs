@@ -270,6 +270,12 @@ impl<'a> Faults<'a> {
                 }
             }
             FaultEnd::RestoreOldDisk(id) => restore_old_disk(system, id),
+            FaultEnd::ReplaceOldDisk(process) => {
+                if cluster.is_running(process) {
+                    system.end_process(process.member, false);
+                    system.cluster.replace_disk(system.clients.workloads(), process.member);
+                }
+            }
             // At the end of the faults these are lifted together.
             _ if cluster.phase != Phase::Faults => {}
             FaultEnd::Isolate(id, for_us) => {

@@ -10,7 +10,7 @@ mod single;
 use crate::clients::Clients;
 
 use crate::cluster::{Cluster, JobOutcome};
-use crate::engine::event::{Input, LinkEvent, ToProcess};
+use crate::engine::event::{FaultEnd, Input, LinkEvent, ToProcess};
 use crate::engine::network::{Process, Replica};
 use crate::observer::EventKind;
 use crate::operator::Operator;
@@ -19,10 +19,13 @@ use crate::plan::Sabotage;
 use crate::property::{Breach, Check, ensure};
 use crate::report::Situation;
 use driftless_node::raft::NodeId;
-use driftless_node::{Action, StartMode, StopReason};
+use driftless_node::{Action, Report, StartMode, StopReason};
 
 /// How often a batch that waits for a query or for the budget of its port is tried again.
 const APPLY_RETRY_US: u64 = 5_000;
+
+/// How long the operator takes to follow the advice in a report.
+const OPERATOR_REACTS_US: u64 = 5_000_000;
 
 /// The cluster, its clients and its operator.
 pub(crate) struct System<'a> {
@@ -211,7 +214,14 @@ impl System<'_> {
                 complete_join_if_voter(cluster, replica.process);
             }
             Action::StatusChanged => cluster.log_status(replica),
-            Action::Report(report) => cluster.on_report(replica, &report)?,
+            Action::Report(report) => {
+                // A disk from before a recovery has the former bootstrap ID, so no refusal stops it.
+                let has_lost_disk = cluster.members[&replica.process.member].lost.is_some();
+                if has_lost_disk && matches!(report, Report::FoundedSeparately { .. }) {
+                    cluster.after(OPERATOR_REACTS_US, FaultEnd::ReplaceOldDisk(replica.process));
+                }
+                cluster.on_report(replica, &report)?;
+            }
             _ => {}
         }
         Ok(())
