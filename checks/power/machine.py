@@ -144,4 +144,5 @@ class Machine:
 
     @staticmethod
     def mount(volume: Path) -> None:
-        run("mount", "-o", "loop", f"{volume}.image", volume)
+        # By default, ext4 commits its journal every five seconds, which could hide a missing sync.
+        run("mount", "-o", "loop,commit=600", f"{volume}.image", volume)
