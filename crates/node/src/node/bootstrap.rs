@@ -31,6 +31,12 @@ impl Node {
             {
                 self.peers.adopt_bootstrap(peer, actions)
             }
+            // The first data may come from a delegate that had no bootstrap ID at its handshake. A heartbeat is never
+            // dropped, because it tells this member which peer to dial.
+            PeerFrame::Raft(Message::Append { .. }) if !view.in_force.contains(view.me) => {
+                self.peers.adopt_bootstrap(peer, actions);
+                true
+            }
             PeerFrame::Raft(Message::PreVote { .. } | Message::PreVoteReply { .. }) => {
                 !self.peers.delays_bootstrap(view)
             }
