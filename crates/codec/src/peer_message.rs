@@ -3,17 +3,18 @@
 //! [`PeerFrame`] is released and exhaustive, so later messages are variants of [`PeerMessage`]. A new message gets
 //! its own kind of frame. `PeerFrame` has the kinds 1 to 17, and the kinds of hosts begin at 128.
 //!
-//! Nine messages travel inside other frames. Only this module knows that encoding:
+//! Ten messages travel inside other frames. Only this module knows that encoding:
 //!
 //! | message | frame |
 //! |---|---|
-//! | the two [`ApplyProbe`]s, the three [`SnapshotClaim`]s and [`Fitness`] | a `ChangeAnswer` with a reserved request number |
+//! | the two [`ApplyProbe`]s, the three [`SnapshotClaim`]s, [`Fitness`] and the [`BootstrapId`] | a `ChangeAnswer` with a reserved request number |
 //! | [`PeerMessage::DiskFull`] | a `ForwardRefused` without commands |
 //! | [`PeerMessage::Ping`] and [`PeerMessage::Pong`] | an `AskEntries` and a `GiveEntries` for index 0 |
 //!
-//! These nine need no [`Version`](crate::Version), because every release ignores an answer that it does not wait for.
+//! These ten need no [`Version`](crate::Version), because every release ignores an answer that it does not wait for.
 //! The data members of every release answer a request for index 0 at once.
 
+use crate::bootstrap_id::BootstrapId;
 use crate::frame::{ForwardRefusal, FrameError, PeerFrame, RepairReply};
 use crate::frame_encoding::decode_frame;
 use bytes::Bytes;
@@ -26,6 +27,7 @@ const CLAIM_WAITING: u64 = u64::from_le_bytes(*b"snapwait");
 const CLAIM_NONE: u64 = u64::from_le_bytes(*b"snapnone");
 const FIT: u64 = u64::from_le_bytes(*b"lead yes");
 const UNFIT: u64 = u64::from_le_bytes(*b"lead not");
+const BOOTSTRAP: u64 = u64::from_le_bytes(*b"founding");
 
 /// A message from one member to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +43,8 @@ pub enum PeerMessage {
     DiskFull,
     /// The sender says how well it would lead. That holds until its next such message, or its next link.
     Fitness(Fitness),
+    /// The sender tells its bootstrap ID to a member that has none yet. It precedes the sender's data on each link.
+    Bootstrap(BootstrapId),
     /// The sender asks whether the receiver's process still runs.
     Ping(u64),
     /// The answer to the ping with this number.
@@ -91,6 +95,7 @@ impl PeerMessage {
             Self::Fitness(Fitness { is_unfit, rank }) => {
                 reserved(if *is_unfit { UNFIT } else { FIT }, Index(u64::from(*rank)))
             }
+            Self::Bootstrap(id) => reserved(BOOTSTRAP, Index(id.0)),
             Self::Ping(number) => {
                 let first = Position::new(*number, 0);
                 PeerFrame::AskEntries { first, last: Index(0) }.encode(group)
@@ -126,6 +131,7 @@ impl PeerMessage {
                     let rank = u32::try_from(rank).unwrap_or(u32::MAX);
                     Self::Fitness(Fitness { is_unfit: request == UNFIT, rank })
                 }
+                (BOOTSTRAP, Ok(Index(id))) => Self::Bootstrap(BootstrapId(id)),
                 _ => Self::Frame(frame),
             },
             PeerFrame::ForwardRefused { refusal: ForwardRefusal::DiskFull, sequences }

@@ -29,11 +29,6 @@ impl Node {
             | PeerFrame::Raft(Message::InstallSnapshot { .. })
                 if !view.in_force.contains(view.me) =>
             {
-                self.peers.adopt_bootstrap(peer, actions)
-            }
-            // The first data may come from a delegate that had no bootstrap ID at its handshake. A heartbeat is never
-            // dropped, because it tells this member which peer to dial.
-            PeerFrame::Raft(Message::Append { .. }) if !view.in_force.contains(view.me) => {
                 self.peers.adopt_bootstrap(peer, actions);
                 true
             }

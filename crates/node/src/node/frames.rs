@@ -67,6 +67,7 @@ impl Node {
             PeerMessage::SnapshotClaim(claim) => self.turns.received(moment.now, peer, claim),
             PeerMessage::DiskFull => self.storage.space.peer_is_full(moment.now, peer),
             PeerMessage::Fitness(fitness) => self.set_fitness_of(peer, fitness),
+            PeerMessage::Bootstrap(id) => self.peers.note_offered_bootstrap(peer, id),
             PeerMessage::Ping(number) => {
                 self.peers.send_message(peer, &PeerMessage::Pong(number), actions);
             }
@@ -278,6 +279,9 @@ impl Node {
                 self.changes.versions.mark_due();
                 self.peers.mark_due();
                 self.replication.reconnected(peer);
+                if self.sharing.is_alone() {
+                    self.peers.offer_bootstrap(peer, actions);
+                }
                 self.repeat_fitness(peer, actions);
                 self.report_connected(moment, peer, actions);
                 self.storage.repair.request_now(moment.now);

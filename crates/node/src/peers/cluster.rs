@@ -11,6 +11,7 @@ use crate::peers::{LinkChange, Peers};
 use crate::port::{Action, LinkId, LogJob, Report};
 use crate::retry::RETRY_AFTER_US;
 use driftless_codec::frame::{DiskId, HelloRefusal, HelloReply};
+use driftless_codec::internal::PeerMessage;
 use driftless_codec::{BootstrapId, Founders, PeerAddress};
 use driftless_log::{KnownCluster, KnownPeer};
 use driftless_raft::{Index, Membership, NodeId, Raft, Time};
@@ -43,6 +44,8 @@ pub(super) struct ClusterView {
     random: u64,
     /// The bootstraps that peers have reported in their replies.
     reported_by_peers: BTreeMap<NodeId, BootstrapId>,
+    /// The bootstraps that peers have sent ahead of their data. Their replies may be older than that data.
+    offered_by_peers: BTreeMap<NodeId, BootstrapId>,
     /// Peers of another bootstrap, with their processes. A recovered copy has the incarnation of its original.
     other_bootstraps: BTreeMap<NodeId, DiskId>,
     /// Peers that have replied as members of another cluster, with its ID and its bootstrap.
@@ -131,20 +134,35 @@ impl Peers {
         std::mem::replace(&mut self.cluster.announced, lineage) != lineage
     }
 
+    /// Sends the bootstrap ID to `peer`, if that member has reported none.
+    pub(crate) fn offer_bootstrap(&self, peer: NodeId, actions: &mut Vec<Action>) {
+        let ClusterView { known, reported_by_peers, .. } = &self.cluster;
+        let is_joining = reported_by_peers.get(&peer) == Some(&BootstrapId::UNKNOWN);
+        if is_joining && known.founding.is_complete() {
+            self.send_message(peer, &PeerMessage::Bootstrap(known.founding), actions);
+        }
+    }
+
+    pub(crate) fn note_offered_bootstrap(&mut self, peer: NodeId, id: BootstrapId) {
+        self.cluster.offered_by_peers.insert(peer, id);
+    }
+
     /// A joining member is about to store its first data, which `sender` has sent. It takes the bootstrap ID of that
-    /// peer, because the data may begin before a recovery. Returns false if the peer has not reported one yet.
-    pub(crate) fn adopt_bootstrap(&mut self, sender: NodeId, actions: &mut Vec<Action>) -> bool {
-        let ClusterView { known, reported_by_peers, .. } = &mut self.cluster;
+    /// peer, because the data may begin before a recovery. Earlier releases offer none, so the log then decides.
+    pub(crate) fn adopt_bootstrap(&mut self, sender: NodeId, actions: &mut Vec<Action>) {
+        let ClusterView { known, offered_by_peers, .. } = &mut self.cluster;
+        let Some(&offered) = offered_by_peers.get(&sender) else { return };
         if known.founding != BootstrapId::UNKNOWN {
-            return true;
+            return;
         }
-        let Some(&reported) = reported_by_peers.get(&sender) else { return false };
-        if reported.is_complete() {
-            known.founding = reported;
-            actions.push(Action::Log(LogJob::KnowCluster(known.clone())));
-            self.mark_due();
+        known.founding = offered;
+        actions.push(Action::Log(LogJob::KnowCluster(known.clone())));
+        self.mark_due();
+
+        // As a delegate, this member may send the first data to those that join beside it.
+        for &peer in self.outbound.keys() {
+            self.offer_bootstrap(peer, actions);
         }
-        true
     }
 
     /// Whether `peer` was recovered in its own place, and has thereby removed this member.

@@ -63,6 +63,48 @@ fn a_new_member_keeps_only_the_links_to_the_bootstrap_that_it_learns() {
     }
 }
 
+/// The bootstrap IDs that `actions` send.
+fn offers(actions: Vec<Action>) -> Vec<BootstrapId> {
+    let offer = |action| {
+        let Action::Write { frame, .. } = action else { return None };
+        match PeerMessage::decode(frame.parts.concat().into()) {
+            Ok((_, PeerMessage::Bootstrap(id))) => Some(id),
+            _ => None,
+        }
+    };
+    actions.into_iter().filter_map(offer).collect()
+}
+
+#[test]
+fn a_new_member_takes_the_bootstrap_id_from_a_delegate_that_was_empty_at_their_handshake() {
+    let (leader, stranger) = (NodeId(3), NodeId(4));
+    let recovered = BootstrapId::by(&Membership::of([leader])).completed(7);
+    let (mut delegate, mut joiner) = (links(A, 11, &[]), links(B, 22, &[]));
+    call(&mut delegate, &mut joiner);
+
+    let mut actions = Vec::new();
+    delegate.note_offered_bootstrap(leader, recovered);
+    delegate.adopt_bootstrap(leader, &mut actions);
+    assert_eq!(offers(actions), [recovered]);
+
+    // Only the sender of the first data counts.
+    joiner.note_offered_bootstrap(stranger, BootstrapId(1));
+    joiner.note_offered_bootstrap(A, recovered);
+    joiner.adopt_bootstrap(A, &mut Vec::new());
+    joiner.adopt_bootstrap(stranger, &mut Vec::new());
+    assert_eq!(joiner.cluster.known.founding, recovered);
+}
+
+#[test]
+fn only_a_member_without_a_bootstrap_id_is_offered_one() {
+    for (mut b, expected) in [(links(B, 22, &[]), 1), (founder(B, 22, &[A, B], 1), 0)] {
+        let (mut a, mut actions) = (founder(A, 11, &[A, B], 1), Vec::new());
+        call(&mut a, &mut b);
+        a.offer_bootstrap(B, &mut actions);
+        assert_eq!(offers(actions).len(), expected);
+    }
+}
+
 #[test]
 fn a_refusal_by_another_bootstrap_does_not_stop_a_member() {
     // B knows another data directory of A, from an earlier cluster.
