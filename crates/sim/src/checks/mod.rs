@@ -44,8 +44,8 @@ pub(crate) struct FinalChecks {
     /// When the last groups were created.
     created_at: WorldTime,
     idle_stage: IdleStage,
-    /// When the operator's procedure or the checks of idle groups began. They restart hosts or cut them off, so each gets its
-    /// own time to recover.
+    /// When the operator's procedure, the recovery of a group or the checks of idle groups began. They restart hosts or
+    /// cut them off, so each gets its own time to recover.
     disturbed_at: WorldTime,
     procedure: Option<Procedure>,
     /// Whether a hosted group was picked to lose its majority.
@@ -114,6 +114,7 @@ impl FinalChecks {
             }
             Phase::Converging if cluster.has_hosts() && !self.has_lost_majority => {
                 self.has_lost_majority = true;
+                self.disturbed_at = cluster.now;
                 self.recovery = GroupRecovery::begin(cluster, operator);
             }
             Phase::Converging => {

@@ -4,6 +4,7 @@
 use crate::checks::service::works;
 use crate::cluster::Cluster;
 use crate::stall::Stall;
+use driftless_host::internal::host_of;
 use driftless_node::raft::internal::may_vote;
 use driftless_node::raft::{GroupId, NodeId, Position, Raft};
 
@@ -15,8 +16,7 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     let Cluster { plan, lasting, .. } = cluster;
     let logs = || cluster.replicas(group).map(|(it, node)| (it.process.member, node.raft().last()));
     let working = || logs().filter(|(id, _)| works(cluster, *id));
-    let has_slow_disk =
-        |id| lasting.disk_us.get(&id).is_some_and(|us| *us > plan.election_timeout_us);
+    let has_slow_disk = |id| has_slow_disk(cluster, id);
     let is_distant_winner = |(id, last): (NodeId, Position)| {
         2 * lasting.link_us(id) > plan.election_timeout_us
             && working().all(|(id, it)| it.term < last.term && has_slow_disk(id))
@@ -40,6 +40,25 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     } else {
         Stall::Service
     }
+}
+
+/// The kind of the failure if the leader of `group` changes too often.
+pub(crate) fn leaders_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
+    let Some(leader) = cluster.leader_of(group) else { return Stall::Leaders };
+    let membership = leader.raft().membership();
+    let process = |id| if cluster.has_hosts() { host_of(id) } else { id };
+    let is_fast = |id| !has_slow_disk(cluster, process(id));
+    let answers = |id| cluster.members.contains_key(&process(id)) && works(cluster, process(id));
+    let needs_slow_disk = !membership.is_quorum(|id| answers(id) && is_fast(id));
+    if needs_slow_disk && membership.is_quorum(|id| id != leader.raft().id() && is_fast(id)) {
+        Stall::WrongGuess
+    } else {
+        Stall::Leaders
+    }
+}
+
+fn has_slow_disk(cluster: &Cluster<'_>, id: NodeId) -> bool {
+    cluster.lasting.disk_us.get(&id).is_some_and(|us| *us > cluster.plan.election_timeout_us)
 }
 
 /// The kind of the failure if the members of `group` with intact data are no quorum.

@@ -10,7 +10,7 @@ mod steps;
 
 use crate::checks::Condition;
 use crate::checks::hosted_groups::describe_group;
-use crate::checks::open_failures::service_stall;
+use crate::checks::open_failures::{leaders_stall, service_stall};
 use crate::checks::service::{
     bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us,
 };
@@ -209,7 +209,7 @@ impl Outage {
             }
             let terms = self.led_terms.entry(group).or_default();
             terms.extend(cluster.leader_of(group).map(|leader| leader.raft().term()));
-            Stall::Leaders.unless(terms.len() <= LEADERS_MAX, || {
+            leaders_stall(cluster, group).unless(terms.len() <= LEADERS_MAX, || {
                 format!(
                     "group {} had leaders in the terms {}.{}",
                     group.0,
