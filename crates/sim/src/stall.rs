@@ -34,7 +34,7 @@ stalls! {
     TinyWindow: "A host with a tiny window does not catch up under packet loss",
     ShortTerms: "Two hosts with slow disks keep no leader under packet loss",
     MissedPromotion: "A re-admitted member misses its promotion while another disk is lost",
-    WrongGuess: "Leaders step down in vain beside a silent voter and a slow disk",
+    WrongGuess: "Leaders step down in vain beside a failed voter and a slow disk",
     Leaders: "The leader changes again and again",
     HandOver: "A leader hands over to a member that cannot lead",
     DeadQuorum: "A change has made a group depend on a dead member",
