@@ -62,10 +62,12 @@ pub mod internal {
     pub use crate::remote::caller::{Caller, Done, Wish};
     pub use crate::remote::hosts::acceptor::{AcceptedStream, Acceptor};
     pub use crate::remote::hosts::caller_cache::CallerCache;
+    pub use crate::remote::hosts::connections::{ConnectionId, SocketOrder};
     pub use crate::remote::hosts::known_hosts::KnownHosts;
     pub use crate::remote::hosts::multiplexer::{InvalidFrame, Multiplexer, StreamId, StreamRead};
     pub use crate::remote::hosts::routing::{GroupLookup, Routing, redirection, route_stream};
     pub use crate::remote::port::{Budget, Limits, Port, PortMember, Stage, TICK_INTERVAL, Ticket};
+    pub use crate::remote::route::HOST_IDS;
     pub use crate::remote::wire;
     pub use crate::replica::Step;
     pub use crate::state::{explain, is_answering, share_events};

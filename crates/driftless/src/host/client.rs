@@ -4,14 +4,15 @@
 use super::streams::Connection;
 use crate::cluster_id::ClusterId;
 use crate::handle::TIMEOUT;
-use crate::net::address;
 use crate::net::security::Security;
 use crate::typed::background;
 use crate::typed::client::{Client, checked};
-use crate::typed::connection::{CallerTask, Opened, Opening, Stream, open};
-use driftless_host::internal::DIRECTORY;
+use crate::typed::connection::{CallerTask, Opening, Stream, open};
+use driftless_host::internal::{DIRECTORY, HOST_ID_MAX};
 use driftless_node::raft::{GroupId, Time};
-use driftless_typed::internal::{Caller, CallerCache, KnownHosts, Wish};
+use driftless_typed::internal::{
+    Caller, CallerCache, ConnectionId, HOST_IDS, InvalidFrame, KnownHosts, SocketOrder, Wish,
+};
 use driftless_typed::{App, CallError};
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -19,7 +20,9 @@ use std::fmt;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
-use tokio::time::{sleep, timeout};
+use tokio::sync::watch;
+use tokio::task::AbortHandle;
+use tokio::time::sleep;
 
 /// How often a client without a connection tries another host.
 const RECONNECT_INTERVAL: Duration = Duration::from_millis(500);
@@ -35,33 +38,40 @@ pub struct HostClient {
     callers: Arc<Mutex<CallerCache<Arc<CallerTask>>>>,
 }
 
+const _: () = assert!(HOST_IDS == HOST_ID_MAX + 1);
+
 /// The connections that the callers of all groups share. They end when the last caller has ended.
-///
-/// Invariant: each address has at most one connection that is not shut down.
 struct ConnectionPool {
     cluster: ClusterId,
     /// The instant at which the time of the client is 0.
     began: Instant,
     open_socket: OpenSocket,
-    known_hosts: Arc<Mutex<KnownHosts>>,
-    /// By the address without its scheme.
-    slots: Mutex<HashMap<String, Arc<ConnectionSlot>>>,
+    /// Locked before the multiplexer of any connection.
+    state: Mutex<PoolState>,
+}
+
+/// Invariant: once the orders of `known_hosts` are executed, `sockets` has all connections that it can choose.
+struct PoolState {
+    known_hosts: KnownHosts,
+    sockets: HashMap<ConnectionId, PooledSocket>,
 }
 
 /// Connects to the host with an address.
 pub(super) type OpenSocket = Box<dyn Fn(String) -> Opening + Send + Sync>;
 
-/// A caller holds this lock while it connects, so that the callers of other groups wait for its socket.
-type ConnectionSlot = tokio::sync::Mutex<Option<PooledConnection>>;
+/// `None` until the socket is open, or has failed to open. The error is for all callers that wait.
+type Opens = Option<Result<(), (io::ErrorKind, String)>>;
 
 /// Dropping it closes the socket.
-struct PooledConnection {
+struct PooledSocket {
     connection: Arc<Connection>,
+    opens: watch::Receiver<Opens>,
+    task: AbortHandle,
 }
 
 impl HostClient {
-    /// Connects to the cluster with this name. `addresses` has the client address of a host, or several
-    /// separated by commas. Waits up to ten seconds for a host to answer.
+    /// Connects to the cluster with this name. `addresses` has the client address of a host or of a load
+    /// balancer, or several separated by commas. Waits up to ten seconds for a host to answer.
     pub async fn connect(
         cluster: impl Into<ClusterId>,
         addresses: impl AsRef<str>,
@@ -105,8 +115,7 @@ impl HostClient {
             cluster,
             began: Instant::now(),
             open_socket,
-            known_hosts: Arc::new(Mutex::new(known_hosts)),
-            slots: Mutex::default(),
+            state: Mutex::new(PoolState { known_hosts, sockets: HashMap::new() }),
         });
         // Every host answers for the directory, so this checks the addresses and the cluster's name.
         let task = connections.start_caller(DIRECTORY, first_caller)?;
@@ -120,7 +129,7 @@ impl HostClient {
     /// every call. A call fails if the group does not exist.
     pub fn group<A: App>(&self, group: GroupId) -> Client<A> {
         let start_caller = || {
-            let caller = self.connections.known_hosts.lock().caller(group);
+            let caller = self.connections.state.lock().known_hosts.caller(group);
             let task = if group == DIRECTORY {
                 CallerTask::start(caller, Box::new(refuse_reserved_group))
             } else {
@@ -142,42 +151,68 @@ impl ConnectionPool {
         caller: Caller,
     ) -> Result<CallerTask, CallError> {
         let pool = self.clone();
-        let dial = move |address: &str| -> Opening {
-            let address =
-                pool.known_hosts.lock().resolve(time_since(pool.began), address, fastrand::u64(..));
-            Box::pin(pool.clone().open_stream(address, group))
-        };
+        let dial = move |address: &str| pool.open_stream(address, group);
         CallerTask::start(caller, Box::new(dial))
     }
 
-    /// Opens a stream to `group` at the host with this address.
-    async fn open_stream(self: Arc<Self>, address: String, group: GroupId) -> Opened {
-        let slot = self.slot(&address);
-        let mut slot = slot.lock().await;
-        if let Some(PooledConnection { connection }) = &*slot
-            && !connection.is_shut_down()
-        {
-            return Ok(Box::new(connection.open(self.cluster.0, group)));
-        }
-        let socket = (self.open_socket)(address).await?;
-        let connection = Arc::new(Connection::default());
-        let stream = connection.open(self.cluster.0, group);
-        *slot = Some(PooledConnection { connection: connection.clone() });
-        tokio::spawn(run_connection(connection, socket, self.known_hosts.clone(), self.began));
-        Ok(Box::new(stream))
-    }
-
-    /// Whether a connection is open, or a caller is connecting.
-    fn is_connected(&self) -> bool {
-        self.slots.lock().values().any(|slot| match slot.try_lock() {
-            Ok(slot) => slot.as_ref().is_some_and(|pooled| !pooled.connection.is_shut_down()),
-            Err(_connecting) => true,
+    /// Opens a stream to `group`, for a caller that asks for `address`.
+    fn open_stream(self: &Arc<Self>, address: &str, group: GroupId) -> Opening {
+        let mut state = self.state.lock();
+        let chosen = state.known_hosts.choose(time_since(self.began), address, fastrand::u64(..));
+        self.execute_orders(&mut state);
+        let socket = match chosen {
+            Ok(id) => &state.sockets[&id],
+            Err(why) => return Box::pin(std::future::ready(Err(io::Error::other(why)))),
+        };
+        let stream = socket.connection.open(self.cluster.0, group);
+        let mut opens = socket.opens.clone();
+        Box::pin(async move {
+            let opened = opens.wait_for(Option::is_some).await.ok().and_then(|it| it.clone());
+            match opened.unwrap_or(Err((io::ErrorKind::TimedOut, "it is silent".into()))) {
+                Ok(()) => Ok(Box::new(stream) as Box<dyn Stream>),
+                Err((kind, why)) => Err(io::Error::new(kind, why)),
+            }
         })
     }
 
-    fn slot(&self, address: &str) -> Arc<ConnectionSlot> {
-        let endpoint = address::parse(address).next().map_or("", |address| address.endpoint);
-        self.slots.lock().entry(endpoint.to_owned()).or_default().clone()
+    fn execute_orders(self: &Arc<Self>, state: &mut PoolState) {
+        while let Some(order) = state.known_hosts.next_order() {
+            match order {
+                SocketOrder::Dial(id, address) => {
+                    let connection = Arc::new(Connection::default());
+                    drop(connection.open(self.cluster.0, DIRECTORY));
+                    let (opened, opens) = watch::channel(None);
+                    let opening = (self.open_socket)(address);
+                    let pool = Arc::downgrade(self);
+                    let task =
+                        tokio::spawn(run_socket(pool, id, connection.clone(), opening, opened));
+                    state
+                        .sockets
+                        .insert(id, PooledSocket { connection, opens, task: task.abort_handle() });
+                }
+                SocketOrder::Close(id) => drop(state.sockets.remove(&id)),
+            }
+        }
+    }
+
+    fn handle_frames(
+        self: &Arc<Self>,
+        id: ConnectionId,
+        connection: &Connection,
+    ) -> Result<(), InvalidFrame> {
+        let mut state = self.state.lock();
+        let now = time_since(self.began);
+        let handled =
+            connection.with_multiplexer(|it| state.known_hosts.handle_frames(now, id, it));
+        self.execute_orders(&mut state);
+        handled
+    }
+
+    fn ended(self: &Arc<Self>, id: ConnectionId) {
+        let mut state = self.state.lock();
+        state.known_hosts.ended(time_since(self.began), id);
+        state.sockets.remove(&id);
+        self.execute_orders(&mut state);
     }
 }
 
@@ -191,44 +226,49 @@ fn refuse_reserved_group(_address: &str) -> Opening {
     Box::pin(std::future::ready(Err(error)))
 }
 
-/// Keeps a connection to some host, so that an idle client learns of new hosts before the old ones are gone.
 async fn stay_connected(pool: Weak<ConnectionPool>) {
     loop {
         sleep(RECONNECT_INTERVAL).await;
         let Some(pool) = pool.upgrade() else { return };
-        if !pool.is_connected() {
-            let address = pool.known_hosts.lock().any(time_since(pool.began), fastrand::u64(..));
-            // The first stream makes the host send its addresses. After a failure, the next round tries again.
-            let _ = timeout(TIMEOUT, pool.open_stream(address, DIRECTORY)).await;
-        }
+        let mut state = pool.state.lock();
+        state.known_hosts.stay_connected(time_since(pool.began), fastrand::u64(..));
+        pool.execute_orders(&mut state);
     }
 }
 
-/// The task of a socket. It has no reference to the pool, because dropping the pool must end it.
-async fn run_connection(
+/// The task of a socket. It does not keep the pool alive, because dropping the pool must end it.
+async fn run_socket(
+    pool: Weak<ConnectionPool>,
+    id: ConnectionId,
     connection: Arc<Connection>,
-    socket: Box<dyn Stream>,
-    known_hosts: Arc<Mutex<KnownHosts>>,
-    began: Instant,
+    opening: Opening,
+    opened: watch::Sender<Opens>,
 ) {
-    let handle_frames = || {
-        connection.with_multiplexer(|multiplexer| {
-            known_hosts.lock().handle_frames(time_since(began), multiplexer)
-        })
-    };
-    // After an error, each caller sees the end of its stream, and fails over.
-    let _ = connection.run(socket, handle_frames).await;
+    match opening.await {
+        Ok(socket) => {
+            opened.send_replace(Some(Ok(())));
+            let handle_frames =
+                || pool.upgrade().map_or(Ok(()), |pool| pool.handle_frames(id, &connection));
+            // After an error, each caller sees the end of its stream, and fails over.
+            let _ = connection.run(socket, handle_frames).await;
+        }
+        Err(error) => drop(opened.send_replace(Some(Err((error.kind(), error.to_string()))))),
+    }
+    if let Some(pool) = pool.upgrade() {
+        pool.ended(id);
+    }
 }
 
-impl Drop for PooledConnection {
+impl Drop for PooledSocket {
     fn drop(&mut self) {
         self.connection.shut_down();
+        self.task.abort();
     }
 }
 
 impl fmt::Debug for HostClient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let addresses = self.connections.known_hosts.lock().given().to_vec();
+        let addresses = self.connections.state.lock().known_hosts.given().to_vec();
         f.debug_struct("HostClient").field("addresses", &addresses).finish_non_exhaustive()
     }
 }

@@ -13,10 +13,12 @@ use crate::typed::listener::{OpenPort, accept};
 use crate::typed::service::GREETING_TIMEOUT;
 use driftless_host::internal::DIRECTORY;
 use driftless_node::internal::Lineage;
+use driftless_node::raft::NodeId;
 use driftless_typed::internal::{
     AcceptedStream, Acceptor, GroupLookup, InvalidFrame, Limits, Routing, route_stream,
 };
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use tokio::sync::{Semaphore, watch};
@@ -33,7 +35,7 @@ pub(super) struct Router {
     stream_permits: Arc<Semaphore>,
     services: Arc<GroupServices>,
     /// The client addresses of all hosts.
-    all_hosts: watch::Sender<Vec<String>>,
+    all_hosts: watch::Sender<BTreeMap<NodeId, String>>,
 }
 
 /// Serves the port until the future is dropped.
@@ -83,7 +85,7 @@ impl Router {
         socket: Box<dyn Stream>,
     ) -> io::Result<()> {
         let connection = Arc::new(Connection::default());
-        let acceptor = Mutex::new(Acceptor::new(self.cluster));
+        let acceptor = Mutex::new(Acceptor::new(self.cluster, self.host.id()));
         let serving =
             connection.run(socket, || self.accept_streams(&connection, &mut acceptor.lock()));
         // A client that never opens a stream must not keep one of the limited sockets.
@@ -171,9 +173,8 @@ impl Router {
         *self.host.directory.shared.views.lineage.borrow()
     }
 
-    fn addresses_of_all_hosts(&self) -> Vec<String> {
+    fn addresses_of_all_hosts(&self) -> BTreeMap<NodeId, String> {
         let hosts = self.host.hosts().members.into_keys();
-        let addresses = self.host.read_directory(|directory| client_addresses(directory, hosts));
-        addresses.into_values().collect()
+        self.host.read_directory(|directory| client_addresses(directory, hosts))
     }
 }

@@ -127,7 +127,7 @@ impl Caller {
     /// Makes this the client of one group among many, which has a connection only while it needs one.
     #[must_use]
     pub fn of_group(mut self) -> Self {
-        self.link.closes_when_idle = true;
+        self.link.is_of_group = true;
         self
     }
 

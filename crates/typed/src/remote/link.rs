@@ -4,7 +4,7 @@
 //! for events has no time limit and no place in the window, so probes show whether its member still serves.
 
 use super::home::Home;
-use super::route::Route;
+use super::route::{Route, name_hosts};
 use super::window::Window;
 use super::wire::{self, Frame, Request, WELCOME, Welcome};
 use crate::encoding::decode_tolerantly;
@@ -46,8 +46,8 @@ pub(super) struct Link {
     paused_until: Time,
     dialled_at: Option<Time>,
     wait_us: u64,
-    /// Whether an idle client has no connection, because it may be one of thousands in its process.
-    pub(super) closes_when_idle: bool,
+    /// Whether it is the link of a hosted group. It is then closed while idle, because it may be one of thousands.
+    pub(super) is_of_group: bool,
 }
 
 struct Connection {
@@ -101,7 +101,7 @@ impl Link {
             paused_until: Time(0),
             dialled_at: None,
             wait_us: WAIT_US,
-            closes_when_idle: false,
+            is_of_group: false,
         }
     }
 
@@ -135,10 +135,10 @@ impl Link {
             return if is_needed {
                 Some(self.paused_until)
             } else {
-                idle.filter(|_| !self.closes_when_idle)
+                idle.filter(|_| !self.is_of_group)
             };
         };
-        let idle_until = self.closes_when_idle.then(|| it.probe_at.after(IDLE_MAX_US));
+        let idle_until = self.is_of_group.then(|| it.probe_at.after(IDLE_MAX_US));
         it.expiry().or(if it.attempts.is_empty() { idle_until } else { Some(it.probe_at) })
     }
 
@@ -267,10 +267,13 @@ impl Link {
     }
 
     fn welcomed(&mut self, now: Time, result: &Bytes) -> Result<(), CallError> {
-        let welcome: Welcome = decode_tolerantly(&value_in(result)?)
+        let mut welcome: Welcome = decode_tolerantly(&value_in(result)?)
             .map_err(|why| CallError::Refused(format!("its welcome cannot be decoded: {why}")))?;
         if let Some(identity) = welcome.identity {
             self.home.admit(now, identity, self.route.addresses())?;
+        }
+        if self.is_of_group {
+            name_hosts(&mut welcome);
         }
         self.route.learn(&welcome);
         let it = self.connection.as_mut().expect("the welcome has arrived on it");

@@ -7,6 +7,6 @@ pub(crate) mod hosts;
 mod link;
 pub(crate) mod port;
 pub(crate) mod request_id;
-mod route;
+pub(crate) mod route;
 mod window;
 pub mod wire;

@@ -4,6 +4,10 @@ use super::wire::Welcome;
 use crate::error::CallError;
 use std::collections::VecDeque;
 
+/// The ID of a member of a hosted group is that of its host, plus a multiple of this number.
+pub const HOST_IDS: u64 = 1_000_000;
+const HOST_PREFIX: &str = " (host ";
+
 /// The addresses that a client knows, and how far it is in choosing a member.
 #[derive(Default)]
 pub(super) struct Route {
@@ -23,6 +27,10 @@ pub(super) struct Route {
     leader: Option<String>,
     /// Whether the chosen member knows no leader, or follows the member that the client has just left.
     pub(super) is_doubtful: bool,
+    /// Whether a member has ever answered at an address that a member has advertised.
+    has_reached_directly: bool,
+    /// The number of rounds before that.
+    detours: usize,
     /// The last error of each address during this choice.
     errors: Vec<(String, CallError)>,
 }
@@ -35,24 +43,63 @@ impl Route {
     /// The next address to try, and whether it is only preferred to one that works.
     pub(super) fn next(&mut self) -> Option<(String, bool)> {
         if self.round.is_empty() {
-            let mut addresses = self.given.clone();
-            for (_, address) in &self.learnt {
-                if !addresses.iter().any(|known| without_scheme(known) == without_scheme(address)) {
-                    addresses.push(address.clone());
-                }
-            }
-            let last = self.last.as_deref().map(without_scheme);
-            let position =
-                addresses.iter().position(|address| Some(without_scheme(address)) == last);
-            addresses.rotate_left(position.map_or(0, |position| position + 1));
-            self.round = addresses.into();
+            self.round = self.next_round().into();
         }
         self.last = self.round.pop_front();
         Some((self.last.clone()?, self.last == self.leader && !self.round.is_empty()))
     }
 
+    /// All addresses, beginning after the last one.
+    fn next_round(&mut self) -> Vec<String> {
+        let mut addresses = Vec::new();
+        for given in &self.given {
+            // Several hosts may advertise one load balancer.
+            let hosts = self.learnt().filter(|it| split_host(it).1.is_some() && is_same(it, given));
+            let count = addresses.len();
+            addresses.extend(hosts.cloned());
+            if addresses.len() == count {
+                addresses.push(given.clone());
+            }
+        }
+        for address in self.learnt() {
+            if !addresses.iter().any(|known| without_scheme(known) == without_scheme(address)) {
+                addresses.push(address.clone());
+            }
+        }
+        if let Some(last) = &self.last {
+            let exact = addresses.iter().position(|address| address == last);
+            let position = exact.or_else(|| addresses.iter().position(|it| is_same(it, last)));
+            addresses.rotate_left(position.map_or(0, |position| position + 1));
+        }
+
+        // Behind a load balancer, all advertised addresses may be silent. The client must not wait for each in turn.
+        let is_of_group = self.learnt().any(|address| split_host(address).1.is_some());
+        if self.has_reached_directly || is_of_group || self.learnt.is_empty() {
+            return addresses;
+        }
+        let (given, mut advertised): (Vec<_>, Vec<_>) =
+            addresses.into_iter().partition(|it| self.given.contains(it));
+        // A member that cannot serve may accept the client before the end of each round.
+        self.detours += 1;
+        let first = self.detours.checked_rem(advertised.len()).unwrap_or(0);
+        advertised.rotate_left(first);
+
+        let mut round = Vec::new();
+        for index in 0..given.len().max(advertised.len()) {
+            round.push(given[index % given.len()].clone());
+            round.extend(advertised.get(index).cloned());
+        }
+        // An only address may be that of the member that has just failed.
+        round.rotate_left(usize::from(given.len() == 1));
+        round
+    }
+
+    fn learnt(&self) -> impl Iterator<Item = &String> {
+        self.learnt.iter().map(|(_, address)| address)
+    }
+
     pub(super) fn addresses(&self) -> impl Iterator<Item = &String> {
-        self.given.iter().chain(self.learnt.iter().map(|(_, address)| address))
+        self.given.iter().chain(self.learnt())
     }
 
     /// The number of rounds in this choice in which no member has answered.
@@ -124,6 +171,9 @@ impl Route {
         if !welcome.members.is_empty() {
             self.learnt.clone_from(&welcome.members);
         }
+        let last = self.last.as_deref().unwrap_or_default();
+        self.has_reached_directly |=
+            welcome.members.iter().any(|(_, address)| is_same(address, last));
     }
 
     /// `what`, with the error of each address.
@@ -135,6 +185,26 @@ impl Route {
     fn end_choice(&mut self) {
         (self.round, self.rounds, self.leader, self.errors) = Default::default();
     }
+}
+
+/// Adds the host of each member to its address, because the address alone may lead to any host.
+pub(super) fn name_hosts(welcome: &mut Welcome) {
+    for (member, address) in &mut welcome.members {
+        *address = format!("{address}{HOST_PREFIX}{})", *member % HOST_IDS);
+    }
+}
+
+/// The address, and the host that [`name_hosts`] has added to it.
+pub(super) fn split_host(text: &str) -> (&str, Option<u64>) {
+    let split = || {
+        let (address, host) = text.strip_suffix(')')?.rsplit_once(HOST_PREFIX)?;
+        Some((address, Some(host.parse().ok()?)))
+    };
+    split().unwrap_or((text, None))
+}
+
+fn is_same(one: &str, other: &str) -> bool {
+    without_scheme(split_host(one).0) == without_scheme(split_host(other).0)
 }
 
 /// A member may announce with a scheme the address that the client was given without one.
@@ -163,6 +233,32 @@ mod tests {
             }
         }
         assert_eq!(used, [3, 1, 2]);
+    }
+
+    #[test]
+    fn a_client_behind_a_load_balancer_returns_to_it_after_each_silent_address() {
+        let members: Vec<(u64, String)> = (1..=3).map(|id| (id, id.to_string())).collect();
+        for (given, expected) in [("lb", ["2", "lb", "3", "lb"]), ("1", ["2", "3", "1", "2"])] {
+            let mut route = Route::new(vec![given.to_owned()]);
+            route.next();
+            route.learn(&Welcome { members: members.clone(), ..Welcome::default() });
+            assert_eq!([(); 4].map(|()| route.next().unwrap().0), expected);
+        }
+    }
+
+    /// Each member accepts the client, and then cannot serve. The others have advertised addresses that do not work.
+    #[test]
+    fn a_client_with_other_addresses_than_the_advertised_ones_uses_each_member_in_turn() {
+        let members: Vec<(u64, String)> = (1..=3).map(|id| (id, format!("hidden-{id}"))).collect();
+        let mut route = Route::new(["1", "2", "3"].map(str::to_owned).into());
+        let used = [(); 4].map(|()| {
+            let member = route.next().unwrap().0.parse().unwrap();
+            let welcome = Welcome { member, members: members.clone(), ..Welcome::default() };
+            route.learn(&welcome);
+            assert!(route.accepts(&welcome));
+            member
+        });
+        assert_eq!(used, [1, 2, 3, 1]);
     }
 
     /// Host 4 lacks the group, and only one of the members on the hosts 1 to 3 can serve.

@@ -5,9 +5,10 @@ mod fuzz;
 
 use bytes::{Bytes, BytesMut};
 use driftless_node::internal::Lineage;
-use driftless_node::raft::{GroupId, Time};
+use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_typed::internal::{
-    Acceptor, CallerCache, InvalidFrame, KnownHosts, Multiplexer, StreamId, StreamRead,
+    Acceptor, CallerCache, ConnectionId, InvalidFrame, KnownHosts, Multiplexer, SocketOrder,
+    StreamId, StreamRead,
 };
 use fastrand::Rng;
 use std::collections::BTreeMap;
@@ -49,7 +50,7 @@ impl Pair {
             client: End::default(),
             host: End::default(),
             known_hosts,
-            acceptor: Acceptor::new(CLUSTER),
+            acceptor: Acceptor::new(CLUSTER, NodeId(1)),
         }
     }
 
@@ -61,7 +62,7 @@ impl Pair {
 
     fn carry_to_host(&mut self, bytes_max: usize) {
         self.host.multiplexer.receive(&self.client.transmit(bytes_max));
-        let all_hosts = || vec!["a:1".into(), "b:1".into()];
+        let all_hosts = || [(NodeId(1), "a:1".into()), (NodeId(2), "b:1".into())].into();
         while self
             .acceptor
             .accept(&mut self.host.multiplexer, Lineage::default(), all_hosts)
@@ -72,7 +73,9 @@ impl Pair {
 
     fn carry_to_client(&mut self, bytes_max: usize) {
         self.client.multiplexer.receive(&self.host.transmit(bytes_max));
-        self.known_hosts.handle_frames(Time(0), &mut self.client.multiplexer).unwrap();
+        self.known_hosts
+            .handle_frames(Time(0), ConnectionId(0), &mut self.client.multiplexer)
+            .unwrap();
     }
 
     /// Runs both ends in a random order, until neither can continue.
@@ -231,7 +234,10 @@ fn data_beyond_the_credit_is_invalid() {
     let half_a_window = pair.host.multiplexer.take_output();
     for expected in [Ok(()), Ok(()), Err(InvalidFrame)] {
         pair.client.multiplexer.receive(&half_a_window);
-        assert_eq!(pair.known_hosts.handle_frames(Time(0), &mut pair.client.multiplexer), expected);
+        assert_eq!(
+            pair.known_hosts.handle_frames(Time(0), ConnectionId(0), &mut pair.client.multiplexer),
+            expected
+        );
     }
 }
 
@@ -256,10 +262,15 @@ fn a_client_learns_the_hosts_only_of_its_own_cluster() {
         pair.client.multiplexer.open(cluster, GroupId(1));
         pair.carry_to_host(usize::MAX);
         pair.carry_to_client(usize::MAX);
-        assert_eq!(
-            [0, 1].map(|random| pair.known_hosts.resolve(Time(0), "another host", random)),
-            expected
-        );
+        let dialled = [0, 1].map(|random| {
+            let id = pair.known_hosts.choose(Time(0), "another host", random).unwrap();
+            pair.known_hosts.ended(Time(0), id);
+            let Some(SocketOrder::Dial(_, address)) = pair.known_hosts.next_order() else {
+                panic!("no order")
+            };
+            address
+        });
+        assert_eq!(dialled, expected);
     }
 }
 

@@ -5,12 +5,12 @@
 //! stream and a size. So a short input can fill a window of 256 KiB.
 
 use driftless_node::internal::Lineage;
-use driftless_node::raft::{GroupId, Time};
+use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_typed::internal::wire::{Frame, WELCOME};
 use driftless_typed::internal::{
-    Acceptor, InvalidFrame, KnownHosts, Multiplexer, StreamId, StreamRead,
+    Acceptor, ConnectionId, InvalidFrame, KnownHosts, Multiplexer, StreamId, StreamRead,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const CLUSTER: u64 = 7;
 const STREAMS_MAX: usize = 16;
@@ -64,7 +64,7 @@ pub(crate) fn check_input(input: &[u8]) -> Result<(), InvalidFrame> {
     let Some((role, script)) = input.split_first() else { return Ok(()) };
     let role = match role % 2 {
         0 => Role::Client(KnownHosts::new(CLUSTER, vec!["given:1".into()])),
-        _ => Role::Host(Acceptor::new(CLUSTER)),
+        _ => Role::Host(Acceptor::new(CLUSTER, NodeId(1))),
     };
     let mut end = End { role, multiplexer: Multiplexer::default(), streams: BTreeSet::new() };
     let outcome = end.run(script);
@@ -126,11 +126,11 @@ impl End {
         self.multiplexer.receive(bytes);
         match &mut self.role {
             Role::Client(known_hosts) => {
-                known_hosts.handle_frames(Time(0), &mut self.multiplexer)?;
+                known_hosts.handle_frames(Time(0), ConnectionId(0), &mut self.multiplexer)?;
             }
             Role::Host(acceptor) => {
                 while let Some(accepted) =
-                    acceptor.accept(&mut self.multiplexer, Lineage::default(), Vec::new)?
+                    acceptor.accept(&mut self.multiplexer, Lineage::default(), BTreeMap::new)?
                 {
                     assert!(self.streams.insert(accepted.id), "a stream was accepted twice");
                 }

@@ -1,7 +1,7 @@
 //! The connections between remote clients and hosts, with the code that a `HostClient` and a host run.
 //!
 //! A caller and a port use a stream as they use the connection to a single member: they write bytes to a
-//! [`Pipe`], and an empty write closes it. All streams of a client to one address share a socket.
+//! [`Pipe`], and an empty write closes it. All streams of a client to one host share a socket.
 
 mod routing;
 mod socket;
@@ -20,7 +20,7 @@ use crate::stall::Stall;
 use bytes::Bytes;
 use driftless_node::internal::lineage;
 use driftless_node::raft::{GroupId, Time};
-use driftless_typed::internal::{Caller, InvalidFrame, KnownHosts};
+use driftless_typed::internal::{Caller, ConnectionId, InvalidFrame, KnownHosts, SocketOrder};
 use std::collections::BTreeMap;
 
 /// The only address that the last client is given. It leads to host 1 until the faults have ended. From
@@ -37,8 +37,8 @@ pub(super) struct Streams {
 
 struct HostClient {
     known: KnownHosts,
-    /// Its newest socket to each address.
-    sockets: BTreeMap<String, u64>,
+    /// The numbers of its open sockets.
+    sockets: BTreeMap<ConnectionId, u64>,
     /// Whether it has read from any stream. The greeting of that host has arrived before.
     is_greeted: bool,
     /// Whether a host that was starting has greeted it with no addresses.
@@ -95,28 +95,48 @@ impl Streams {
         address: &str,
     ) -> Option<Process> {
         let client = &mut self.clients[pipe.client];
-        let address = client.known.resolve(Time(cluster.now), address, self.random.draw());
-        let is_temporary = address == TEMPORARY_ADDRESS;
-        if is_temporary
-            && cluster.phase > Phase::Faults
-            && client.is_greeted
-            && !client.has_empty_greeting
-        {
+        if client.has_retired(cluster, address) {
             cluster.count_on_hosts(HostSituation::AddressRetired);
             return None;
         }
-        let newest = client.sockets.get(&address).and_then(|number| self.sockets.get(number));
-        if newest.is_none_or(|socket| socket.has_ended(End::Dialer)) {
-            let host = listener_at(cluster, if is_temporary { "1" } else { &address })?;
-            self.last_socket += 1;
-            let socket = Socket::new(self.last_socket, pipe.client, host, self.random.split());
-            self.sockets.insert(self.last_socket, socket);
-            client.sockets.insert(address.clone(), self.last_socket);
-        }
-        let socket = self.sockets.get_mut(&client.sockets[&address]).expect("the socket is open");
+        let chosen = client.known.choose(Time(cluster.now), address, self.random.draw());
+        self.execute_orders(cluster, pipe.client);
+
+        let number = self.clients[pipe.client].sockets.get(&chosen.ok()?)?;
+        let socket = self.sockets.get_mut(number).expect("the socket is open");
         socket.open(group, pipe);
         socket.send(cluster, End::Dialer);
         Some(socket.host)
+    }
+
+    /// Opens and closes the sockets of a client as it wants.
+    fn execute_orders(&mut self, cluster: &mut Cluster<'_>, index: usize) {
+        let client = &mut self.clients[index];
+        while let Some(order) = client.known.next_order() {
+            match order {
+                SocketOrder::Dial(id, address) => {
+                    let number = if address == TEMPORARY_ADDRESS { "1" } else { &address };
+                    let host = listener_at(cluster, number)
+                        .filter(|_| !client.has_retired(cluster, &address));
+                    let Some(host) = host else {
+                        client.known.ended(Time(cluster.now), id);
+                        continue;
+                    };
+                    self.last_socket += 1;
+                    let mut socket =
+                        Socket::new(self.last_socket, index, id, host, self.random.split());
+                    socket.greet(cluster);
+                    self.sockets.insert(self.last_socket, socket);
+                    client.sockets.insert(id, self.last_socket);
+                }
+                SocketOrder::Close(id) => {
+                    let number = client.sockets.remove(&id);
+                    if let Some(socket) = number.and_then(|number| self.sockets.get_mut(&number)) {
+                        socket.close(cluster);
+                    }
+                }
+            }
+        }
     }
 
     /// Writes to the stream of `pipe`, unless this end is closed. Without bytes, closes this end.
@@ -170,6 +190,11 @@ impl Streams {
         socket.check_progress()?;
         client.is_greeted |=
             end == End::Dialer && arrivals.iter().any(|read| !read.bytes.is_empty());
+        if socket.has_ended(End::Dialer) && client.sockets.remove(&socket.id).is_some() {
+            client.known.ended(Time(cluster.now), socket.id);
+        }
+        let index = socket.client;
+        self.execute_orders(cluster, index);
         self.remove_ended();
         Ok(arrivals)
     }
@@ -189,6 +214,14 @@ impl Streams {
 }
 
 impl HostClient {
+    /// Whether `address` is the temporary one, and leads nowhere any more.
+    fn has_retired(&self, cluster: &Cluster<'_>, address: &str) -> bool {
+        address == TEMPORARY_ADDRESS
+            && cluster.phase > Phase::Faults
+            && self.is_greeted
+            && !self.has_empty_greeting
+    }
+
     /// Processes the frames that one end of this client's socket has received.
     fn handle_frames(
         &mut self,
@@ -197,7 +230,7 @@ impl HostClient {
         end: End,
     ) -> Result<(), InvalidFrame> {
         if end == End::Dialer {
-            self.known.handle_frames(Time(cluster.now), socket.multiplexer(end))?;
+            self.known.handle_frames(Time(cluster.now), socket.id, socket.multiplexer(end))?;
             if socket.multiplexer(end).is_shut_down() {
                 socket.refuse(cluster);
             }

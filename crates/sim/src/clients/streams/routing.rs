@@ -2,21 +2,29 @@
 
 use crate::cluster::Cluster;
 use crate::engine::network::{Process, Replica};
-use driftless_host::internal::{Reply, host_of};
+use driftless_host::internal::{DIRECTORY, Reply, host_of};
+use driftless_node::raft::NodeId;
 use driftless_typed::internal::GroupLookup;
 use std::collections::BTreeMap;
 
 /// The addresses of all hosts, as far as `host` knows them.
-pub(super) fn client_addresses(cluster: &mut Cluster<'_>, host: Process) -> Vec<String> {
+pub(super) fn client_addresses(
+    cluster: &mut Cluster<'_>,
+    host: Process,
+) -> BTreeMap<NodeId, String> {
     let hosts = cluster.running(host).node().members().members.into_keys();
     let directory = cluster.host(host).core.directory();
-    directory
-        .read(|state| hosts.filter_map(|id| state.client_address(id)).map(str::to_owned).collect())
+    directory.read(|state| {
+        hosts.filter_map(|id| Some((id, state.client_address(id)?.to_owned()))).collect()
+    })
 }
 
 /// Looks up a group at a host. After [`GroupLookup::NotCurrent`], waiting may help.
 pub(super) fn look_up(cluster: &mut Cluster<'_>, replica: Replica) -> GroupLookup {
     let Replica { process, group } = replica;
+    if group == DIRECTORY {
+        return GroupLookup::Directory;
+    }
     if cluster
         .node(replica)
         .is_some_and(|node| node.members().members.contains_key(&node.raft().id()))

@@ -15,10 +15,12 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::{Buf, Bytes, BytesMut};
+use driftless_host::internal::DIRECTORY;
 use driftless_node::internal::Lineage;
-use driftless_node::raft::GroupId;
+use driftless_node::raft::{GroupId, NodeId};
 use driftless_typed::internal::{
-    Acceptor, GroupLookup, InvalidFrame, Multiplexer, Routing, StreamId, StreamRead, route_stream,
+    Acceptor, ConnectionId, GroupLookup, InvalidFrame, Multiplexer, Routing, StreamId, StreamRead,
+    route_stream,
 };
 use std::collections::BTreeMap;
 
@@ -29,6 +31,8 @@ const BROKEN_US_MAX: u64 = 5_000_000;
 
 pub(super) struct Socket {
     pub(super) client: usize,
+    /// The client's name for it.
+    pub(super) id: ConnectionId,
     pub(super) host: Process,
     pub(super) is_routing_scheduled: bool,
     number: u64,
@@ -79,14 +83,21 @@ enum Stage {
 }
 
 impl Socket {
-    pub(super) fn new(number: u64, client: usize, host: Process, random: Random) -> Self {
+    pub(super) fn new(
+        number: u64,
+        client: usize,
+        id: ConnectionId,
+        host: Process,
+        random: Random,
+    ) -> Self {
         Self {
             client,
+            id,
             host,
             is_routing_scheduled: false,
             number,
             random,
-            acceptor: Acceptor::new(CLUSTER),
+            acceptor: Acceptor::new(CLUSTER, host.member),
             multiplexers: Default::default(),
             pipes: [Pipe { client, number, busy_until: Some(0) }; 2],
             streams: BTreeMap::new(),
@@ -112,7 +123,20 @@ impl Socket {
         self.streams.iter().find(|(_, stream)| is_meant(stream)).map(|(id, _)| *id)
     }
 
-    pub(super) fn open(&mut self, group: GroupId, pipe: Pipe) {
+    /// Opens and closes a stream to the directory, so that the host greets the client.
+    pub(super) fn greet(&mut self, cluster: &mut Cluster<'_>) {
+        let id = self.open(DIRECTORY, self.pipes[End::Dialer as usize]);
+        self.write(id, End::Dialer, &[]);
+        self.send(cluster, End::Dialer);
+    }
+
+    /// The client ends the connection.
+    pub(super) fn close(&mut self, cluster: &mut Cluster<'_>) {
+        cluster.after(0, self.event(End::Dialer, SocketInput::Ended));
+        self.transmit(cluster, End::Dialer, Bytes::new());
+    }
+
+    pub(super) fn open(&mut self, group: GroupId, pipe: Pipe) -> StreamId {
         let id = self.multiplexer(End::Dialer).open(CLUSTER, group);
         let ends = [StreamEnd { stage: Stage::Open, ..StreamEnd::default() }, StreamEnd::default()];
         let replaced = self.streams.insert(id, Stream { group, pipe, ends });
@@ -120,6 +144,7 @@ impl Socket {
             replaced.is_none(),
             "a new stream has the number of a stream that the host still uses"
         );
+        id
     }
 
     /// Queues bytes for the next [`send`](Self::send). Without bytes, closes this end of the stream.
@@ -202,7 +227,7 @@ impl Socket {
         &mut self,
         now: WorldTime,
         lineage: Lineage,
-        mut all_hosts: impl FnMut() -> Vec<String>,
+        mut all_hosts: impl FnMut() -> BTreeMap<NodeId, String>,
     ) -> Result<(), InvalidFrame> {
         let at = End::Acceptor as usize;
         while let Some(accepted) =

@@ -1,12 +1,13 @@
 //! Both kinds of client, at addresses whose clusters change.
 
 use crate::error::unavailable;
-use crate::internal::{Acceptor, KnownHosts, Multiplexer, StreamRead};
+use crate::internal::{Acceptor, ConnectionId, KnownHosts, Multiplexer, SocketOrder, StreamRead};
 use crate::remote::link::Link;
 use crate::remote::wire::{ClusterIdentity, Welcome, welcome_frame};
 use driftless_node::codec::BootstrapId;
 use driftless_node::internal::Lineage;
-use driftless_node::raft::{GroupId, Time};
+use driftless_node::raft::{GroupId, NodeId, Time};
+use std::collections::BTreeMap;
 
 const fn lineage(bootstrap: u64, is_successor: Option<bool>) -> Lineage {
     Lineage { bootstrap: BootstrapId(bootstrap), is_successor }
@@ -49,16 +50,26 @@ fn client_of_hosts() -> Attempt {
     let mut known = KnownHosts::new(1, vec!["0".into()]);
     let mut random = fastrand::Rng::with_seed(1);
     Box::new(move |now, addresses| {
-        let cluster = addresses[known.any(now, random.u64(..)).parse::<usize>().unwrap()]?;
+        let id = known.choose(now, "another host", random.u64(..)).ok()?;
+        let Some(SocketOrder::Dial(_, address)) = known.next_order() else {
+            panic!("it has no connection")
+        };
+        let number: usize = address.parse().unwrap();
+        let Some(cluster) = addresses[number] else {
+            known.ended(now, id);
+            return None;
+        };
         let mut client = Multiplexer::default();
         let mut host = Multiplexer::default();
         client.open(1, GroupId(1));
         host.receive(&client.take_output());
-        Acceptor::new(1).accept(&mut host, cluster, || named_by(cluster)).unwrap();
+        let all_hosts = || (1..).map(NodeId).zip(named_by(cluster)).collect();
+        Acceptor::new(1, NodeId(number as u64 + 1)).accept(&mut host, cluster, all_hosts).unwrap();
         for byte in host.take_output() {
             client.receive(&[byte]);
-            known.handle_frames(now, &mut client).unwrap();
+            known.handle_frames(now, id, &mut client).unwrap();
         }
+        known.ended(now, id);
         (!client.is_shut_down()).then_some(cluster)
     })
 }
@@ -99,16 +110,16 @@ fn a_member_of_an_earlier_release_is_accepted() {
 #[test]
 fn a_refusal_does_not_become_a_part_of_an_unfinished_answer() {
     let mut known = KnownHosts::new(1, vec!["0".into()]);
-    let mut acceptor = Acceptor::new(1);
+    let mut acceptor = Acceptor::new(1, NodeId(1));
     let mut client = Multiplexer::default();
     let mut host = Multiplexer::default();
     let mut open_stream = |client: &mut Multiplexer, cluster| {
         let stream = client.open(1, GroupId(1));
         host.receive(&client.take_output());
-        acceptor.accept(&mut host, cluster, Vec::new).unwrap();
+        acceptor.accept(&mut host, cluster, BTreeMap::new).unwrap();
         assert_eq!(host.write(stream, b"half"), Some(4));
         client.receive(&host.take_output());
-        known.handle_frames(Time(0), client).unwrap();
+        known.handle_frames(Time(0), ConnectionId(0), client).unwrap();
         stream
     };
 

@@ -1,17 +1,19 @@
 //! A host's side of one connection: it greets the client, and accepts the client's streams.
 
-use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer, StreamId};
+use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer, Roster, StreamId};
 use crate::error::CallError;
 use crate::remote::wire::refusal_frame;
 use driftless_node::internal::Lineage;
-use driftless_node::raft::GroupId;
+use driftless_node::raft::{GroupId, NodeId};
+use std::collections::BTreeMap;
 
 /// Accepts the streams of one connection.
 pub struct Acceptor {
     cluster: u64,
+    host: NodeId,
     has_accepted: bool,
     /// The addresses that the client was last sent. `None` until it has named this cluster.
-    sent_hosts: Option<Vec<String>>,
+    sent_hosts: Option<BTreeMap<NodeId, String>>,
 }
 
 /// A stream that a client has opened. The host must route it, and close it in the end.
@@ -26,9 +28,9 @@ pub struct AcceptedStream {
 }
 
 impl Acceptor {
-    /// The acceptor for a new connection to a host of the cluster with this ID.
-    pub fn new(cluster: u64) -> Self {
-        Self { cluster, has_accepted: false, sent_hosts: None }
+    /// The acceptor for a new connection to `host` of the cluster with this ID.
+    pub fn new(cluster: u64, host: NodeId) -> Self {
+        Self { cluster, host, has_accepted: false, sent_hosts: None }
     }
 
     /// Processes the frames that `connection` has [received](Multiplexer::receive), up to the next new
@@ -37,7 +39,7 @@ impl Acceptor {
         &mut self,
         connection: &mut Multiplexer,
         lineage: Lineage,
-        all_hosts: impl FnOnce() -> Vec<String>,
+        all_hosts: impl FnOnce() -> BTreeMap<NodeId, String>,
     ) -> Result<Option<AcceptedStream>, InvalidFrame> {
         while let Some(frame) = connection.next_control_frame()? {
             match frame {
@@ -49,7 +51,7 @@ impl Acceptor {
                     }
                     // A client of another cluster must keep the addresses of its own hosts.
                     if !self.has_accepted && cluster_matches {
-                        connection.send_hosts(self.sent_hosts.insert(all_hosts()));
+                        self.send_hosts(connection, all_hosts());
                     }
                     self.has_accepted = true;
                     return Ok(Some(AcceptedStream { id: stream, group, cluster_matches }));
@@ -59,7 +61,9 @@ impl Acceptor {
                     connection.refuse_connection(&refusal_frame(&CallError::Refused(why.into())));
                 }
                 // Only hosts send these frames.
-                ControlFrame::Identity(_) | ControlFrame::Hosts { .. } => {}
+                ControlFrame::Identity(_)
+                | ControlFrame::Roster(_)
+                | ControlFrame::Hosts { .. } => {}
             }
         }
         Ok(None)
@@ -70,13 +74,18 @@ impl Acceptor {
         &mut self,
         connection: &mut Multiplexer,
         lineage: Lineage,
-        all_hosts: &[String],
+        all_hosts: &BTreeMap<NodeId, String>,
     ) {
-        if let Some(sent) = self.sent_hosts.as_mut().filter(|sent| *sent != all_hosts) {
-            all_hosts.clone_into(sent);
+        if self.sent_hosts.as_ref().is_some_and(|sent| sent != all_hosts) {
             connection.send_identity(lineage.into());
-            connection.send_hosts(all_hosts);
+            self.send_hosts(connection, all_hosts.clone());
         }
+    }
+
+    fn send_hosts(&mut self, connection: &mut Multiplexer, all_hosts: BTreeMap<NodeId, String>) {
+        let hosts = all_hosts.iter().map(|(host, address)| (host.0, address.clone())).collect();
+        connection.send_hosts(&Roster { host: self.host.0, hosts });
+        self.sent_hosts = Some(all_hosts);
     }
 
     /// Whether the client has opened any stream. The driver ends a connection that stays silent.

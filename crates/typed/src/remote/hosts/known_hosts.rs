@@ -1,32 +1,41 @@
 //! The hosts that a `HostClient` knows, and the order in which the caller of a group tries them.
 
-use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer};
+use super::connections::{Balancers, ConnectionId, Connections, SocketOrder};
+use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer, Roster};
 use crate::entry::failed;
 use crate::remote::caller::Caller;
 use crate::remote::home::Home;
+use crate::remote::route::{split_host, without_scheme};
 use driftless_node::raft::{GroupId, Time};
+use std::collections::BTreeMap;
 
 /// In the addresses of a group's caller, this stands for a random host. Error messages show it.
 const ANOTHER_HOST: &str = "another host";
 
 /// The state that the callers of all groups of a `HostClient` share.
 ///
-/// When a caller wants a [connection](Caller::connection), the driver [resolves](Self::resolve) its
-/// address, and [opens](Multiplexer::open) a stream on the connection to that host. The driver connects
-/// first if it has no such connection, or if that connection is shut down.
+/// When a caller wants a [connection](Caller::connection), the driver lets this type [choose](Self::choose) one,
+/// executes the [orders](Self::next_order), and [opens](Multiplexer::open) a stream on that connection at once.
 pub struct KnownHosts {
     cluster: u64,
     home: Home,
     /// The addresses from the application. They never change.
     given: Vec<String>,
-    /// The addresses that a host has named last.
-    learnt: Vec<String>,
+    /// The hosts that a host has named last. A host before release 0.1.7 names only their addresses.
+    learnt: Vec<(Option<u64>, String)>,
+    connections: Connections,
 }
 
 impl KnownHosts {
     /// The state of a client of the cluster with this ID, which has hosts at some of these addresses.
     pub fn new(cluster: u64, given: Vec<String>) -> Self {
-        Self { cluster, home: Home::default(), given, learnt: Vec::new() }
+        Self {
+            cluster,
+            home: Home::default(),
+            given,
+            learnt: Vec::new(),
+            connections: Connections::default(),
+        }
     }
 
     /// The addresses from the application.
@@ -50,46 +59,88 @@ impl KnownHosts {
         Caller::new(self.cluster, addresses).of_group()
     }
 
-    /// The address to connect to, when a caller asks for `address`. `random` is any random number.
-    pub fn resolve(&mut self, now: Time, address: &str, random: u64) -> String {
-        let resolved = if address != ANOTHER_HOST {
-            address
-        } else if let Some(untried) = self.learnt.iter().find(|it| self.home.must_try(it)) {
-            untried
-        } else if self.learnt.is_empty() {
-            &self.given[0]
-        } else {
-            &self.learnt[(random % self.learnt.len() as u64) as usize]
+    /// The connection for the stream of a caller that asks for `address`, or else the reason why there is none now.
+    /// `random` is any random number.
+    pub fn choose(
+        &mut self,
+        now: Time,
+        address: &str,
+        random: u64,
+    ) -> Result<ConnectionId, String> {
+        if address != ANOTHER_HOST {
+            let (address, host) = split_host(address);
+            return self.reach(now, host, address);
+        }
+        if let Some((host, address)) =
+            self.learnt.iter().find(|(_, it)| self.home.must_try(it)).cloned()
+        {
+            return self.reach(now, host, &address);
+        }
+
+        let (host, address) = match random.checked_rem(self.learnt.len() as u64) {
+            Some(index) => self.learnt[index as usize].clone(),
+            None => (None, self.given[(random % self.given.len() as u64) as usize].clone()),
         };
-        self.home.note_attempt(now, resolved);
-        resolved.to_owned()
+        self.reach(now, host, &address)
+            .or_else(|why| self.connections.choose_any(now, random).ok_or(why))
     }
 
-    /// The address of some host. `random` is any random number.
-    pub fn any(&mut self, now: Time, random: u64) -> String {
-        self.resolve(now, ANOTHER_HOST, random)
+    /// Connects to some host unless one answers, so that an idle client learns of new hosts before the old ones are gone.
+    pub fn stay_connected(&mut self, now: Time, random: u64) {
+        if self.connections.is_connected(now) {
+            return;
+        }
+        // All learnt hosts may have been replaced behind a given address.
+        let address = match (random >> 32) as usize % (self.given.len() + self.learnt.len()) {
+            index if index < self.given.len() => self.given[index].clone(),
+            _ => ANOTHER_HOST.to_owned(),
+        };
+        let _ = self.choose(now, &address, random);
+    }
+
+    /// The next order for the driver. Any other call may have added some.
+    pub fn next_order(&mut self) -> Option<SocketOrder> {
+        self.connections.next_order()
+    }
+
+    /// A connection could not be opened, or has ended.
+    pub fn ended(&mut self, now: Time, id: ConnectionId) {
+        self.connections.ended(now, id);
     }
 
     /// Processes all frames that a connection to a host has [received](Multiplexer::receive).
     pub fn handle_frames(
         &mut self,
         now: Time,
+        id: ConnectionId,
         connection: &mut Multiplexer,
     ) -> Result<(), InvalidFrame> {
+        self.connections.heard(id);
         // After a refusal, the remaining frames are those of another cluster.
         while !connection.is_shut_down()
             && let Some(frame) = connection.next_control_frame()?
         {
             match frame {
                 ControlFrame::Identity(identity) => {
-                    let known = self.given.iter().chain(&self.learnt);
-                    if let Err(error) = self.home.admit(now, identity, known) {
+                    let learnt = self.learnt.iter().map(|(_, address)| address);
+                    if let Err(error) =
+                        self.home.admit(now, identity, self.given.iter().chain(learnt))
+                    {
                         connection.refuse_streams(&failed(&error));
                     }
                 }
-                // A host that is starting knows no addresses yet.
-                ControlFrame::Hosts { addresses } if addresses.is_empty() => {}
-                ControlFrame::Hosts { addresses } => self.learnt = split_addresses(&addresses),
+                ControlFrame::Roster(Roster { host, hosts }) => {
+                    self.connections.greeted(id, Some(host));
+                    self.learn(
+                        hosts.into_iter().map(|(host, address)| (Some(host), address)).collect(),
+                    );
+                }
+                ControlFrame::Hosts { addresses } => {
+                    self.connections.greeted(id, None);
+                    self.learn(
+                        split_addresses(&addresses).into_iter().map(|it| (None, it)).collect(),
+                    );
+                }
                 // The address belongs to a member of a single group. Each caller reports its refusal.
                 ControlFrame::SingleGroup { body } => connection.refuse_streams(&body),
                 // Only clients open streams.
@@ -97,6 +148,46 @@ impl KnownHosts {
             }
         }
         Ok(())
+    }
+
+    fn reach(
+        &mut self,
+        now: Time,
+        host: Option<u64>,
+        address: &str,
+    ) -> Result<ConnectionId, String> {
+        self.home.note_attempt(now, address);
+        let Some(host) = host else { return self.connections.choose_by_address(now, address) };
+        let balancers = balancers(&self.given, &self.learnt);
+        self.connections.choose_by_host(now, host, address, &balancers)
+    }
+
+    fn learn(&mut self, hosts: Vec<(Option<u64>, String)>) {
+        // A host that is starting knows no addresses yet.
+        if hosts.is_empty() || hosts == self.learnt {
+            return;
+        }
+        self.learnt = hosts;
+        self.connections.restart_searches();
+        let known = self.given.iter().chain(self.learnt.iter().map(|(_, address)| address));
+        self.connections.retain_endpoints(&known.map(|it| without_scheme(it)).collect());
+    }
+}
+
+/// The addresses that several hosts advertise, and the given ones that no host advertises.
+fn balancers<'a>(given: &'a [String], learnt: &'a [(Option<u64>, String)]) -> Balancers<'a> {
+    let mut advertisers: BTreeMap<&str, (&str, usize)> = BTreeMap::new();
+    // Hosts of earlier releases cannot be told apart.
+    if learnt.iter().all(|(host, _)| host.is_some()) {
+        advertisers.extend(given.iter().map(|address| (without_scheme(address), (&**address, 0))));
+        for (_, address) in learnt {
+            advertisers.entry(without_scheme(address)).or_insert((address, 0)).1 += 1;
+        }
+    }
+    let addresses = advertisers.into_values().filter(|(_, hosts)| *hosts != 1);
+    Balancers {
+        addresses: addresses.map(|(address, _)| address).collect(),
+        hosts: learnt.len().max(1),
     }
 }
 

@@ -11,6 +11,7 @@
 
 pub(crate) mod acceptor;
 pub(crate) mod caller_cache;
+pub(crate) mod connections;
 pub(crate) mod known_hosts;
 pub(crate) mod multiplexer;
 pub(crate) mod routing;

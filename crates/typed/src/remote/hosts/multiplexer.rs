@@ -4,11 +4,12 @@
 //! protocol, with the number of its stream. The receiver grants credit for the bytes that it has read, so
 //! a stream that is not read blocks no other stream (`docs/contributors/typed-format.md`).
 
-use crate::encoding::decode_tolerantly;
+use crate::encoding::{decode_tolerantly, encode};
 use crate::entry::{succeeded, value_in};
 use crate::remote::wire::{ClusterIdentity, Frame, WELCOME};
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use driftless_node::raft::GroupId;
+use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 // The kinds of frames.
@@ -18,6 +19,7 @@ const CREDIT: u8 = 3;
 const CLOSE: u8 = 4;
 const HOSTS: u8 = 5;
 const IDENTITY: u8 = 6;
+const ROSTER: u8 = 7;
 
 /// One end of a connection, without its socket.
 ///
@@ -47,6 +49,8 @@ pub struct Multiplexer {
     writable: BTreeSet<StreamId>,
     /// The streams that could not write, because the output was full.
     waiting_for_socket: BTreeSet<StreamId>,
+    /// Whether the other end sends rosters. Its lists of addresses are then only for earlier clients.
+    has_roster: bool,
     is_shut_down: bool,
 }
 
@@ -76,10 +80,19 @@ pub(super) enum ControlFrame {
     Open { stream: StreamId, cluster: u64, group: GroupId },
     /// The identity of the host's cluster. A host before release 0.1.7 sends none.
     Identity(ClusterIdentity),
-    /// The client addresses of all hosts, separated by commas.
+    /// The hosts with their IDs.
+    Roster(Roster),
+    /// The client addresses of all hosts, separated by commas, from a host before release 0.1.7.
     Hosts { addresses: String },
     /// The other end uses the protocol of a single group. This is its hello, or its refusal.
     SingleGroup { body: Bytes },
+}
+
+/// The ID of a host, and the IDs and client addresses of all hosts.
+#[derive(Serialize, Deserialize)]
+pub(super) struct Roster {
+    pub(super) host: u64,
+    pub(super) hosts: Vec<(u64, String)>,
 }
 
 /// The buffer and the flow control of one stream.
@@ -236,6 +249,7 @@ impl Multiplexer {
             let id = StreamId(number);
             match body.try_get_u8()? {
                 OPEN => return self.receive_open(id, body).map(Some),
+                HOSTS if self.has_roster => {}
                 HOSTS => {
                     let addresses = String::from_utf8(body.into()).map_err(|_| InvalidFrame)?;
                     return Ok(Some(ControlFrame::Hosts { addresses }));
@@ -244,6 +258,11 @@ impl Multiplexer {
                     let value = value_in(&body).map_err(|_| InvalidFrame)?;
                     let identity = decode_tolerantly(&value).map_err(|_| InvalidFrame)?;
                     return Ok(Some(ControlFrame::Identity(identity)));
+                }
+                ROSTER => {
+                    let roster = decode_tolerantly(&body).map_err(|_| InvalidFrame)?;
+                    self.has_roster = true;
+                    return Ok(Some(ControlFrame::Roster(roster)));
                 }
                 kind => self.receive_for_stream(id, kind, body)?,
             }
@@ -256,9 +275,13 @@ impl Multiplexer {
         self.send(StreamId(0), IDENTITY, &succeeded(&identity).expect("it has only numbers"));
     }
 
-    /// Tells a client the addresses of all hosts.
-    pub(super) fn send_hosts(&mut self, addresses: &[String]) {
-        // The receiver ignores the number of this frame.
+    /// Tells a client the ID of this host, and the addresses of all hosts.
+    pub(super) fn send_hosts(&mut self, roster: &Roster) {
+        let mut encoded = Vec::new();
+        encode(roster, &mut encoded).expect("it has numbers and texts");
+        let addresses: Vec<&str> = roster.hosts.iter().map(|(_, address)| &**address).collect();
+        // The receiver ignores the numbers of these frames.
+        self.send(StreamId(0), ROSTER, &encoded);
         self.send(StreamId(0), HOSTS, addresses.join(",").as_bytes());
     }
 
