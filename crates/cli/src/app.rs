@@ -24,10 +24,10 @@ Examples:
 pub(crate) enum AppCommand {
     /// Show the status of the member and its cluster, or the verdict on all groups of hosts
     Status {
-        /// On a host: exit with 6 unless all groups are whole
+        /// Exit with 6 unless all members are healthy
         #[arg(long, conflicts_with_all = ["may_stop", "group"])]
         check: bool,
-        /// On a host: exit with 6 unless this host may stop now
+        /// Exit with 6 unless this member or host may stop now
         #[arg(long, conflicts_with = "group")]
         may_stop: bool,
         #[command(flatten)]
@@ -84,6 +84,14 @@ pub(crate) enum AppCommand {
         /// Only show the plan
         #[arg(long)]
         dry_run: bool,
+        #[command(flatten)]
+        directory: Directory,
+    },
+    /// On a host: add voters to each group that has fewer than this number
+    GrowGroups {
+        /// The number of voters, such as 3
+        #[arg(value_parser = clap::value_parser!(u16).range(1..))]
+        voters: u16,
         #[command(flatten)]
         directory: Directory,
     },
@@ -225,6 +233,9 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
                 Its user must be able to read the file.\n",
                 file.display()
             ))
+        }
+        AppCommand::GrowGroups { voters, directory } => {
+            ask_with_progress(&directory.data_dir, Request::GrowGroups(usize::from(*voters)))
         }
         AppCommand::HandOver(it) => ask(&it.data_dir, Request::HandOver),
         AppCommand::MoveGroup { group, hosts, directory } => {

@@ -95,7 +95,15 @@ impl Assembly {
             dialler,
         );
         let (ended, ended_view) = watch::channel(None);
-        let shared = Shared { inbox, clock, reader, views, counters, ended: ended_view };
+        let shared = Shared {
+            inbox,
+            clock,
+            reader,
+            views,
+            counters,
+            is_joining: false.into(),
+            ended: ended_view,
+        };
         Assembled { consensus, handle: Handle::new(shared), ended }
     }
 }

@@ -18,6 +18,7 @@ use driftless_node::{
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::runtime;
 use tokio::sync::watch;
@@ -39,9 +40,9 @@ use tokio::time::Instant;
 /// | use a [`StateMachine`] | [`propose`](Self::propose), [`read_barrier`](Self::read_barrier), [`reader`](Self::reader) |
 /// | change the members | [`add_learner`](Self::add_learner), [`promote`](Self::promote), [`remove`](Self::remove), [`leave`](Self::leave), [`change_members`](Self::change_members) |
 /// | work with the leader | [`while_leading`](Self::while_leading), [`ask_leader`](Self::ask_leader), [`transfer_leadership`](Self::transfer_leadership) |
-/// | monitor the member | [`status`](Self::status), [`members`](Self::members), [`metrics`](Self::metrics), [`prometheus`](Self::prometheus) |
+/// | monitor the member | [`ready`](Self::ready), [`status`](Self::status), [`members`](Self::members), [`metrics`](Self::metrics), [`prometheus`](Self::prometheus) |
 /// | save the state | [`snapshot`](Self::snapshot), [`export`](Self::export) |
-/// | shut down | [`stop`](Self::stop), [`ended`](Self::ended) |
+/// | shut down | [`stop_gracefully`](Self::stop_gracefully), [`stop`](Self::stop), [`ended`](Self::ended) |
 ///
 /// # Examples
 ///
@@ -91,6 +92,8 @@ pub(crate) struct Shared<R> {
     pub(crate) reader: R,
     pub(crate) views: StatusReceivers,
     pub(crate) counters: Arc<Counters>,
+    /// Whether the member adds itself to its cluster, and is no voter yet.
+    pub(crate) is_joining: AtomicBool,
     /// Empty while the node runs. Closed without a value if it panicked.
     pub(crate) ended: watch::Receiver<Option<Result<(), NodeFailure>>>,
 }

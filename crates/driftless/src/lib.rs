@@ -204,6 +204,7 @@ pub use net::listen::Binder;
 pub use net::lookup::lookup_with_tls;
 pub use net::lookup::{LookupError, LookupResult, lookup};
 pub use operations::join::JoinError;
+pub use operations::readiness::NotReady;
 pub use operations::snapshots::SnapshotError;
 pub use running::Running;
 #[doc(hidden)]

@@ -9,13 +9,13 @@ use crate::storage::release::LockRelease;
 use driftless_node::Node;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
-use std::fmt;
 use std::future::poll_fn;
 use std::net::SocketAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
+use std::{fmt, io, thread};
 use tokio::runtime;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -129,6 +129,24 @@ pub(crate) async fn catch_panic<T>(future: impl Future<Output = T>) -> Option<T>
     polled.await
 }
 
+/// Waits for `future`, which gets a thread of its own, because the caller's thread may belong to a runtime.
+pub(crate) fn block_on_own_thread<T: Send>(
+    name: &str,
+    future: impl Future<Output = T> + Send,
+) -> io::Result<T> {
+    let run = || {
+        let runtime = runtime::Builder::new_current_thread().enable_all().build()?;
+        let output = runtime.block_on(future);
+        // A resolution of a name may still be running.
+        runtime.shutdown_background();
+        Ok(output)
+    };
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().name(name.into()).spawn_scoped(scope, run)?;
+        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    })
+}
+
 /// Runs the future of `prepare` on a new thread.
 pub(crate) fn on_new_thread<T, F: Future<Output = ()> + Send + 'static>(
     name: String,
@@ -148,7 +166,7 @@ pub(crate) fn on_new_thread<T, F: Future<Output = ()> + Send + 'static>(
             return Err(error);
         }
     };
-    std::thread::Builder::new()
+    thread::Builder::new()
         .name(name)
         // Within the runtime, waking a task needs no system call. Waking the future of `block_on` does.
         .spawn(move || {

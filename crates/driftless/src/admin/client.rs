@@ -84,6 +84,7 @@ fn grows_with_state(request: Request<'_>) -> bool {
         | Request::ExportWithout(_)
         | Request::PlanRebalance
         | Request::Rebalance
+        | Request::GrowGroups(_)
         | Request::Readmit(_)
         | Request::HandOver
         | Request::Drain(_)

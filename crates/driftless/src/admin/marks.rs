@@ -2,9 +2,10 @@
 //!
 //! It has the effect of [`Builder::replace_lost_disk`](crate::Builder::replace_lost_disk) or of
 //! [`Builder::start_from`](crate::Builder::start_from), and is removed once the log exists.
+//! A start that chooses its own ID leaves a mark too, its [`Intent`].
 
 use super::protocol::AdminError::{self, Refused};
-use crate::storage::disk::START_FROM;
+use crate::storage::disk::{INTENT_PREFIX, START_FROM};
 use crate::storage::export_file::{self, ExportFileError};
 use crate::storage::restore::{Restoring, files_in};
 use crate::system::{Directory, path_from_bytes};
@@ -21,6 +22,50 @@ const REPLACE_DISK: &str = "replace-lost-disk";
 pub(crate) enum Mark {
     ReplaceDisk,
     StartFrom(PathBuf),
+}
+
+/// The way of a process into its cluster, which it stores before the cluster can list it. The mark is the name of an
+/// empty file, so a crash leaves no part of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Intent {
+    Bootstrap,
+    /// The process joins under this ID.
+    Join(u64),
+}
+
+/// Replaces the intent, and the mark of a replacement, which no longer applies.
+pub(crate) fn write_intent(directory: &Path, intent: Intent) -> io::Result<()> {
+    let name = match intent {
+        Intent::Bootstrap => format!("{INTENT_PREFIX}bootstrap"),
+        Intent::Join(id) => format!("{INTENT_PREFIX}join-as-{id}"),
+    };
+    for old in intent_files(directory)?.into_iter().chain([REPLACE_DISK.to_owned()]) {
+        match fs::remove_file(directory.join(old)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+            _ => {}
+        }
+    }
+    // Otherwise a power loss could keep both intents.
+    Directory::open(directory)?.sync()?;
+    File::create_new(directory.join(name))?.sync_all()?;
+    Directory::open(directory)?.sync()
+}
+
+pub(crate) fn read_intent(directory: &Path) -> io::Result<Option<Intent>> {
+    let parse = |name: &String| match name.strip_prefix(INTENT_PREFIX)? {
+        "bootstrap" => Some(Intent::Bootstrap),
+        other => other.strip_prefix("join-as-")?.parse().ok().map(Intent::Join),
+    };
+    Ok(intent_files(directory)?.iter().find_map(parse))
+}
+
+fn intent_files(directory: &Path) -> io::Result<Vec<String>> {
+    let mut names = Vec::new();
+    for entry in fs::read_dir(directory)? {
+        names.extend(entry?.file_name().into_string());
+    }
+    names.retain(|name| name.starts_with(INTENT_PREFIX));
+    Ok(names)
 }
 
 /// Marks an empty `directory` as the replacement of a lost disk.
@@ -103,10 +148,9 @@ pub(crate) fn read(directory: &Path) -> io::Result<Option<Mark>> {
 
 /// To be called once the log exists. A mark that stays has no effect on a directory with a log.
 pub(crate) fn remove(directory: &Path) {
-    for mark in [REPLACE_DISK, START_FROM].map(|name| directory.join(name)) {
-        if mark.exists() {
-            let _ = fs::remove_file(mark);
-        }
+    let intents = intent_files(directory).unwrap_or_default();
+    for name in intents.iter().map(String::as_str).chain([REPLACE_DISK, START_FROM]) {
+        let _ = fs::remove_file(directory.join(name));
     }
 }
 

@@ -18,6 +18,7 @@ pub(crate) mod marks;
 pub(crate) mod protocol;
 pub(crate) mod service;
 mod status;
+mod verdict;
 
 use crate::admin::connection::{Service, serve, stopped};
 use crate::error::NodeFailure;

@@ -32,9 +32,9 @@ pub enum Request<'a> {
     Readmit(&'a str),
     /// The state of the state machine, or a backup of all groups.
     Export,
-    /// The status of a host, which is negative unless all groups are whole.
+    /// The verdict and the status, which are negative unless all members are healthy.
     Check,
-    /// The status of a host, which is negative unless it may stop.
+    /// The verdict and the status, which are negative unless this process may stop.
     MayStop,
     /// A host gives up its leaderships.
     HandOver,
@@ -58,6 +58,8 @@ pub enum Request<'a> {
     PlanRebalance,
     /// Makes these moves.
     Rebalance,
+    /// Gives each group at least this number of voters.
+    GrowGroups(usize),
     /// The request in this text applies to one group of a host.
     InGroup(u64, &'a str),
 }
@@ -87,6 +89,7 @@ impl<'a> Request<'a> {
             }
             ["plan-rebalance"] => Self::PlanRebalance,
             ["rebalance"] => Self::Rebalance,
+            ["grow-groups", voters] => Self::GrowGroups(voters.parse().ok()?),
             ["group", group, request] => Self::InGroup(group.parse().ok()?, request),
             _ => return None,
         })
@@ -116,6 +119,7 @@ impl fmt::Display for Request<'_> {
             Self::DeleteGroup(group, Some(code)) => write!(f, "delete-group {group} {code}"),
             Self::PlanRebalance => f.write_str("plan-rebalance"),
             Self::Rebalance => f.write_str("rebalance"),
+            Self::GrowGroups(voters) => write!(f, "grow-groups {voters}"),
             Self::InGroup(group, request) => write!(f, "group {group} {request}"),
         }
     }

@@ -1,17 +1,23 @@
 //! The operations on one member, and their checks.
 
 use super::connection::{Executing, Reply, Service};
-use super::protocol::AdminError::{self, Refused, Unavailable};
+use super::protocol::AdminError::{self, Negative, Refused, Unavailable};
 use super::protocol::Request;
 use super::status;
+use super::verdict::Verdict;
 use crate::handle::{Handle, TIMEOUT};
+use crate::net::inquiry::inquire;
+use crate::net::security::Security;
+use crate::operations::inquiries::Respondent;
 use crate::operations::snapshots::SnapshotError;
 use crate::storage::export_file::Export;
 use driftless_node::internal::Readmission;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, ChangeRefusal, NodeId, TransferRefusal};
 use driftless_node::{MemberKind, Members, RequestError};
+use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The node enforces the deadline of a request, unless `apply` blocks the consensus thread.
@@ -23,6 +29,14 @@ pub(crate) struct MemberService<M: StateMachine> {
     pub(crate) handle: Handle<M>,
     /// Whether the data directory has replaced a lost one.
     pub(crate) is_replacement: bool,
+    /// `None` on a host, which judges all of its groups together.
+    pub(crate) inquirer: Option<Inquirer<M>>,
+}
+
+/// Asks this member and the others about their health.
+pub(crate) struct Inquirer<M: StateMachine> {
+    pub(crate) respondent: Arc<Respondent<M>>,
+    pub(crate) security: Option<Arc<dyn Security>>,
 }
 
 impl<M: StateMachine> Service for MemberService<M> {
@@ -40,6 +54,17 @@ impl<M: StateMachine> MemberService<M> {
         let member = |word| find_member(word, &self.handle.members());
         Ok(Reply::Text(match request {
             Request::Status => status::text(&self.handle, self.is_replacement),
+            Request::Check | Request::MayStop if self.inquirer.is_some() => {
+                let verdict = self.judge().await;
+                let text =
+                    format!("{verdict}\n{}", status::text(&self.handle, self.is_replacement));
+                let is_yes =
+                    if request == Request::Check { verdict.is_healthy() } else { verdict.may_stop };
+                if !is_yes {
+                    return Err(Negative(text));
+                }
+                text
+            }
             Request::Metrics => self.handle.prometheus(),
             Request::Remove(word) => self.remove(member(word)?).await?,
             Request::MoveLeader(word) => self.move_leader(member(word)?).await?,
@@ -51,6 +76,26 @@ impl<M: StateMachine> MemberService<M> {
                 ));
             }
         }))
+    }
+
+    async fn judge(&self) -> Verdict {
+        let Inquirer { respondent, security } = self.inquirer.as_ref().expect("this is no host");
+        let own = self.handle.status().node_id;
+        let own_answer = respondent.answer(respondent.question()).await;
+
+        let members = self.handle.members();
+        let mut inquiries = JoinSet::new();
+        for (&id, member) in members.members.iter().filter(|(id, _)| **id != own) {
+            let address = member.address.clone().unwrap_or_default();
+            let question = respondent.question();
+            let security = security.clone();
+            inquiries.spawn(async move {
+                (id, inquire(&address, &question, security.as_deref()).await)
+            });
+        }
+        let answers = inquiries.join_all().await.into_iter().chain([(own, own_answer)]).collect();
+        let comparison = self.handle.watch_comparison().borrow().clone();
+        Verdict::of(own, &members, &comparison, &answers)
     }
 
     async fn remove(&self, id: NodeId) -> Result<String, AdminError> {

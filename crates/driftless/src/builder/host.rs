@@ -26,7 +26,9 @@ impl Builder<Groups> {
     ///
     /// The timeouts and the sizes apply to each group. [`pending_bytes_max`](Self::pending_bytes_max) and
     /// [`cache_bytes_max`](Self::cache_bytes_max) apply to all groups together.
-    pub fn start_host(self) -> Result<Host, StartError> {
+    pub fn start_host(mut self) -> Result<Host, StartError> {
+        self.check_host_options().map_err(StartError::Host)?;
+        self.discover()?;
         on_new_thread(format!("host-{}", self.node_id), |_| self.prepare_host())
     }
 
@@ -34,7 +36,6 @@ impl Builder<Groups> {
     fn prepare_host(
         mut self,
     ) -> Result<(Host, impl Future<Output = ()> + Send + 'static), StartError> {
-        self.check_host_options().map_err(StartError::Host)?;
         let log_options = self.log_options.take().unwrap_or_else(default_log_options);
         let listener = self.bind(&log_options)?;
         self.find_directory()?;

@@ -6,6 +6,7 @@ use crate::error::StartError;
 use crate::net::lookup::{LookupError, LookupResult, ask};
 use crate::net::security::Security;
 use crate::operations::join::JoinError;
+use crate::running::block_on_own_thread;
 use driftless_node::MemberKind;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
@@ -60,25 +61,14 @@ impl<M> Builder<M> {
     }
 }
 
-/// One lookup. It has its own thread, because the caller's may belong to a runtime.
 fn look_up(
     address: &str,
     own: &str,
     security: Option<&dyn Security>,
 ) -> io::Result<Result<LookupResult, JoinError>> {
-    let run = || {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let found = runtime.block_on(ask(&[address.to_owned()], own, security));
-        // A resolution of a name may still be running.
-        runtime.shutdown_background();
-        Ok(match found {
-            Ok(found) if found.members.members.is_empty() => Err(JoinError::NoMembers),
-            found => found.map_err(JoinError::Lookup),
-        })
-    };
-    thread::scope(|scope| {
-        let thread = thread::Builder::new().name("lookup".into()).spawn_scoped(scope, run)?;
-        thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+    Ok(match block_on_own_thread("lookup", ask(&[address.to_owned()], own, security))? {
+        Ok(found) if found.members.members.is_empty() => Err(JoinError::NoMembers),
+        found => found.map_err(JoinError::Lookup),
     })
 }
 

@@ -1,12 +1,13 @@
 //! Starting a member.
 
+mod discovery;
 mod host;
 mod join;
 mod options;
 mod start_from;
 
 use crate::admin::marks::Mark;
-use crate::admin::service::MemberService;
+use crate::admin::service::{Inquirer, MemberService};
 use crate::admin::{AdminThread, marks};
 use crate::assembly::{Assembled, Assembly};
 use crate::cluster_id::ClusterId;
@@ -16,6 +17,7 @@ use crate::links::{Dialler, HttpHandler, LinkContext, LinkLimits};
 use crate::net::address;
 use crate::net::listen::{Binder, PeerListener};
 use crate::net::security::Security;
+use crate::operations::inquiries::Respondent;
 use crate::operations::join as joining;
 use crate::running::{Running, on_new_thread, run};
 use crate::storage::log_thread::LogThread;
@@ -32,12 +34,14 @@ use driftless_node::{Report, Status, check_log_options};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use tokio::runtime;
 
 /// Configures and starts a member that has a data directory and a port for its peers.
 ///
 /// Give every member the same cluster name and the same [`members`](Self::members), and its own ID
-/// and directory. [`start`](Self::start) returns the [`Running`] member. For tests without disks
+/// and directory. With [`at_address`](Self::at_address), the members choose their IDs, and
+/// further ones join by themselves. [`start`](Self::start) returns the [`Running`] member. For tests without disks
 /// and sockets, use [`LocalCluster`](crate::LocalCluster).
 ///
 /// # Examples
@@ -78,6 +82,8 @@ use tokio::runtime;
 /// ```
 pub struct Builder<M> {
     pub(crate) node_id: NodeId,
+    /// Set instead of the ID, until the start has chosen that.
+    own_address: Option<String>,
     pub(crate) cluster_id: ClusterId,
     pub(crate) directory: PathBuf,
     pub(crate) machine: M,
@@ -90,6 +96,8 @@ pub struct Builder<M> {
     pub(crate) has_heartbeat_interval: bool,
     log_options: Option<LogOptions>,
     pub(crate) origin: Origin,
+    /// The members of a cluster that has added this member as a learner. It then promotes itself.
+    added_to: BTreeMap<NodeId, String>,
     hints: Option<Hints>,
     http: Option<HttpHandler>,
     reuses_port: bool,
@@ -127,6 +135,7 @@ impl<M> Builder<M> {
     ) -> Self {
         Self {
             node_id,
+            own_address: None,
             cluster_id: cluster.into(),
             directory: directory.into(),
             machine,
@@ -137,6 +146,7 @@ impl<M> Builder<M> {
             has_heartbeat_interval: false,
             log_options: None,
             origin: Origin::Bootstrap,
+            added_to: BTreeMap::new(),
             hints: None,
             http: None,
             reuses_port: false,
@@ -261,13 +271,17 @@ impl<M> Builder<M> {
         self
     }
 
-    /// Checks the settings, and listens for peers. Nothing is created on the disk before.
-    fn bind(&mut self, log_options: &LogOptions) -> Result<PeerListener, StartError> {
+    fn check_settings(&mut self) -> Result<(), StartError> {
         self.options.addresses = self.members.clone();
         if let Some(address) = self.bad_member.take() {
             return Err(StartError::MemberAddress { address });
         }
-        self.options.check().map_err(StartError::Node)?;
+        self.options.check().map_err(StartError::Node)
+    }
+
+    /// Checks the settings, and listens for peers. Nothing is created on the disk before.
+    fn bind(&mut self, log_options: &LogOptions) -> Result<PeerListener, StartError> {
+        self.check_settings()?;
         check_log_options(log_options)
             .map_err(|error| StartError::Node(driftless_node::StartError::Setting(error)))?;
         let node_id = self.node_id;
@@ -287,6 +301,8 @@ impl<M> Builder<M> {
         let failed = |error| StartError::Directory { directory: self.directory.clone(), error };
         let directory = std::path::absolute(&self.directory).map_err(failed)?;
         match marks::read(&directory).map_err(failed)? {
+            // A start was interrupted after its restore.
+            Some(Mark::StartFrom(_)) if matches!(owner_of(&directory), Ok(Some(_))) => {}
             Some(Mark::ReplaceDisk) => self.origin = Origin::ReplaceDisk,
             // Without the list of all members, it would restore a cluster of its own.
             Some(Mark::StartFrom(_))
@@ -296,10 +312,7 @@ impl<M> Builder<M> {
                     "a member that joins cannot be restored: start it with the list of all members, or empty its data directory",
                 ));
             }
-            Some(Mark::StartFrom(file))
-                if marks::is_replaced(&directory, &file)
-                    && !matches!(owner_of(&directory), Ok(Some(_))) =>
-            {
+            Some(Mark::StartFrom(file)) if marks::is_replaced(&directory, &file) => {
                 let why = "it has changed since `driftless app restore`: repeat that command";
                 return Err(StartError::Export { file, error: std::io::Error::other(why).into() });
             }
@@ -327,7 +340,7 @@ impl<M> Builder<M> {
     ) -> Result<InitialState, StartError> {
         let is_new =
             || matches!(owner_of(&self.directory), Ok(None) | Err(OpenError::RestoreInterrupted));
-        let mut initial = InitialState::default();
+        let mut initial = InitialState { found: self.added_to.clone(), ..InitialState::default() };
         match &self.origin {
             Origin::Bootstrap => initial.membership = Membership::of(self.members.keys().copied()),
             Origin::Export(file) if is_new() => import(file)?,
@@ -335,10 +348,14 @@ impl<M> Builder<M> {
             Origin::ReplaceDisk => initial.replacement = true,
             Origin::Export(_) | Origin::Through(_) | Origin::Join => {}
         }
-        if let Some(security) = &self.security {
-            security.reload_changed_files().map_err(StartError::System)?;
-        }
+        self.reload_changed_certificates()?;
         Ok(initial)
+    }
+
+    /// A second call changes nothing.
+    fn reload_changed_certificates(&self) -> Result<(), StartError> {
+        let Some(security) = &self.security else { return Ok(()) };
+        security.reload_changed_files().map_err(StartError::System)
     }
 
     /// Adds the members that a joining member has found to the options. Returns whether it is joining.
@@ -353,7 +370,8 @@ impl<M> Builder<M> {
 
 impl<M: StateMachine> Builder<M> {
     /// Starts the node on a new thread.
-    pub fn start(self) -> Result<Running<M>, StartError> {
+    pub fn start(mut self) -> Result<Running<M>, StartError> {
+        self.discover()?;
         on_new_thread(format!("member-{}", self.node_id), |runtime| self.prepare(runtime))
     }
 
@@ -365,7 +383,8 @@ impl<M: StateMachine> Builder<M> {
     ///
     /// # Panics
     /// Outside a tokio runtime with I/O and time enabled.
-    pub fn start_on_current(self) -> Result<Running<M>, StartError> {
+    pub fn start_on_current(mut self) -> Result<Running<M>, StartError> {
+        self.discover()?;
         let runtime = runtime::Handle::current();
         let (running, node) = self.prepare(runtime.clone())?;
         runtime.spawn(node);
@@ -404,6 +423,7 @@ impl<M: StateMachine> Builder<M> {
         }
 
         let is_joining = self.continue_join()?;
+        let config = self.options.raft.clone();
         let stored = (identity, recovered, known_peers);
         let mut node = assembly.node(self.options, stored, &mut self.machine)?;
         if is_joining {
@@ -417,7 +437,8 @@ impl<M: StateMachine> Builder<M> {
             .map_err(StartError::System)?;
         let snapshots = SnapshotThread::start(name("snapshots"), snapshots, inbox.clone())
             .map_err(StartError::System)?;
-        let mut links = LinkContext::new(inbox, counters, LinkLimits::default(), self.security);
+        let mut links =
+            LinkContext::new(inbox, counters, LinkLimits::default(), self.security.clone());
         links.http = self.http;
         let links = Arc::new(links);
         let dialler = Dialler::new(links.clone(), node_id);
@@ -428,18 +449,20 @@ impl<M: StateMachine> Builder<M> {
             own.or_else(|| marks::hint(report).filter(|_| needs_operator))
         });
         let consensus = consensus.log_reports_with(ReportLogger::new(Some(hints)));
-        let admin = self.has_admin_socket.then_some(disk);
-        let admin = admin.and_then(|disk| {
-            AdminThread::start(
-                disk,
-                node_id,
-                Arc::new(MemberService { handle: handle.clone(), is_replacement }),
-            )
-        });
-        let members = handle.watch_members();
+        let mut admin = None;
+        if self.has_admin_socket {
+            let respondent = Respondent::new(&handle, self.cluster_id, &config);
+            links.inquiries.get_or_init(|| respondent.clone().into_handler());
+            let inquirer = Some(Inquirer { respondent, security: self.security });
+            let service = MemberService { handle: handle.clone(), is_replacement, inquirer };
+            admin = AdminThread::start(disk, node_id, Arc::new(service));
+        }
+        handle.shared.is_joining.store(is_joining, Relaxed);
+        let joiner = is_joining.then(|| handle.clone());
         let joined = async move {
-            if is_joining {
-                joining::complete(self.directory, node_id, members).await;
+            if let Some(handle) = joiner {
+                joining::complete(self.directory, node_id, handle.watch_members()).await;
+                handle.shared.is_joining.store(false, Relaxed);
             }
         };
         let client_address = client_port.as_ref().map(BoundPort::address);
@@ -462,7 +485,7 @@ impl<M: StateMachine> Builder<M> {
     }
 }
 
-/// The member opens no socket for `driftless app`. The server has commands of its own, which check
+/// The member opens no socket for `driftless app`, and answers no inquiries. The server has commands of its own, which check
 /// the permissions of its users.
 pub fn without_admin_socket<M>(builder: Builder<M>) -> Builder<M> {
     Builder { has_admin_socket: false, ..builder }

@@ -266,7 +266,8 @@ fn start(client_bytes_max: usize) -> TestNode {
         ended_out.send_replace(Some(ended));
     });
     let ended = ended_in;
-    let shared = Shared { inbox, clock, reader: (), views, counters, ended };
+    let shared =
+        Shared { inbox, clock, reader: (), views, counters, is_joining: false.into(), ended };
     TestNode { handle: Handle::new(shared), disk, woken }
 }
 

@@ -58,6 +58,12 @@ impl Host {
                     plan.left_alone.len()
                 )
             }
+            Request::GrowGroups(voters) => {
+                let grown = self.grow_groups(voters).await?.moves.len();
+                format!(
+                    "Each group has at least {voters} voters. Groups that have grown: {grown}.\n"
+                )
+            }
             Request::Remove(word) => {
                 self.remove_host(host_id(word)?).await?;
                 removed(host_id(word)?)

@@ -12,12 +12,14 @@ use super::thread_tracker::ThreadTracker;
 use super::workers::Workers;
 use crate::admin::AdminThread;
 use crate::clock::Clock;
+use crate::cluster_id::ClusterId;
 use crate::consensus::FAILED_DISK_TIMEOUT;
 use crate::error::{NodeFailure, StartError};
 use crate::links::{Dialler, LinkContext, LinkLimits, LocalNetwork, accept};
 use crate::metrics::Counters;
 use crate::net::listen::PeerListener;
 use crate::net::security::Security;
+use crate::operations::inquiries::Respondent;
 use crate::running::catch_panic;
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot_thread::{CancelOnDrop, ThrottledSnapshot};
@@ -92,6 +94,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
     let settings = parts.core_settings(kinds.clone(), &cancel_snapshots);
 
     let HostStorage { files, log, stored } = parts.storage;
+    let cluster = ClusterId(stored.identity.cluster_id);
     let clock = Clock::start();
     let random = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
     let moment = Moment { now: clock.now(), random };
@@ -101,6 +104,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
     let mut peer_address = SocketAddr::from(([0; 4], 0));
     let mut client_port = None;
     let mut admin_disk = None;
+    let mut peer_links = None;
     let (dialler, accepting): (_, Accepting) = match parts.network {
         HostNetwork::Sockets { security, listener, client_port: port, disk } => {
             peer_address = listener.local_addr();
@@ -109,6 +113,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
             let limits = link_limits(pending_bytes_max);
             let links =
                 Arc::new(LinkContext::new(inbox.clone(), parts.counters.clone(), limits, security));
+            peer_links = Some(links.clone());
             (Dialler::new(links.clone(), id), Box::pin(accept(links, listener)))
         }
         HostNetwork::Local(network) => {
@@ -142,10 +147,15 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
         certificates,
         operations: Arc::default(),
         placer: Arc::default(),
+        has_caught_up: Arc::default(),
         timeout: None,
         peer_address,
         client_address: client_port.as_deref().map(BoundPort::address),
     };
+    if let Some(links) = peer_links {
+        let respondent = Respondent::new(&host.directory, cluster, &parts.options.raft);
+        links.inquiries.get_or_init(|| respondent.into_handler());
+    }
     let client_threads = match client_port {
         Some(port) => Some(ClientThreads::start(&host, *port, &threads)?),
         None => None,

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, timeout_at};
@@ -72,6 +73,8 @@ pub struct Host {
     pub(super) certificates: Certificates,
     pub(super) operations: Arc<Operations>,
     pub(super) placer: Arc<tokio::sync::Mutex<Option<Placer>>>,
+    /// Whether all of its members have caught up once, for [`Host::ready`].
+    pub(super) has_caught_up: Arc<AtomicBool>,
     /// The timeout that the application has set.
     pub(super) timeout: Option<Duration>,
     pub(super) peer_address: SocketAddr,

@@ -1,13 +1,66 @@
-//! Takes the leaderships away from a host, before it is stopped.
+//! The steps of a rolling restart: a host becomes ready, and gives up its leaderships before it stops.
 
 use super::error::GroupError;
 use super::handle::Host;
 use super::member_handle::AnyHandle;
 use super::tasks::for_each_group;
+use crate::operations::readiness::NotReady;
+use crate::typed::background::until;
 use driftless_host::internal::summarise;
+use driftless_node::MemberKind;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 use tokio::time::Instant;
 
 impl Host {
+    /// Succeeds if this host is ready for requests: it votes in the metadata group, and has applied that group's log. Its
+    /// members must also have caught up once since its start, in all groups that work.
+    ///
+    /// Other hosts that are down do not matter while a majority works, and neither does a broken or moving group. The call
+    /// waits until the [timeout](Self::with_timeout), so set that below the timeout of a readiness probe.
+    pub async fn ready(&self) -> Result<(), NotReady> {
+        let deadline = self.deadline();
+        self.directory.ready().await?;
+        if self.hosts().members.get(&self.id()).is_none_or(|own| own.kind != MemberKind::Voter) {
+            return Err(NotReady("it is joining, and does not vote yet".into()));
+        }
+        if self.has_caught_up.load(Relaxed) {
+            return Ok(());
+        }
+
+        let check = async {
+            self.wait_until_serving(deadline).await?;
+            let mut survey = self.survey_once().await?;
+            if !survey.groups_catching_up_on(self.id()).is_empty() {
+                // In one round, a busy follower seems to be behind.
+                survey = self.survey().await?;
+            }
+            Ok::<_, GroupError>(survey.groups_catching_up_on(self.id()))
+        };
+        let why = match until(deadline, check).await {
+            Some(Ok(groups)) if groups.is_empty() => {
+                self.has_caught_up.store(true, Relaxed);
+                return Ok(());
+            }
+            Some(Ok(groups)) => format!("it is catching up in {} groups", groups.len()),
+            Some(Err(error)) => error.to_string(),
+            None => "it has not compared its members with those of the other hosts yet".into(),
+        };
+        Err(NotReady(why))
+    }
+
+    /// [Hands over](Self::hand_over) all leaderships, and then [stops](Self::stop) the host. If some remain after
+    /// `limit`, the host stops anyway.
+    pub async fn stop_gracefully(self, limit: Duration) {
+        let limited = self.with_timeout(limit);
+        match until(limited.deadline(), limited.hand_over()).await {
+            Some(Ok(())) => {}
+            Some(Err(error)) => log::info!("{error}"),
+            None => log::warn!("the host stops before it has handed over all leaderships"),
+        }
+        self.stop().await;
+    }
+
     /// Transfers each leadership of this host to another voter, so that no group waits for an election when the host stops.
     /// The host leads again after its restart, or after the next election of a group.
     ///

@@ -61,7 +61,7 @@ impl<M: StateMachine> AnyHandle for Handle<M> {
     }
 
     fn admin_service(&self) -> Box<dyn Service> {
-        Box::new(MemberService { handle: self.clone(), is_replacement: false })
+        Box::new(MemberService { handle: self.clone(), is_replacement: false, inquirer: None })
     }
 }
 
@@ -107,6 +107,14 @@ impl HandleParts {
     pub(super) fn into_handle<M: StateMachine>(self) -> Handle<M> {
         let Self { inbox, clock, reader, views, counters, ended } = self;
         let reader = *reader.downcast().expect("the same kind has created the state machine");
-        Handle::new(Shared { inbox, clock, reader, views, counters, ended })
+        Handle::new(Shared {
+            inbox,
+            clock,
+            reader,
+            views,
+            counters,
+            is_joining: false.into(),
+            ended,
+        })
     }
 }

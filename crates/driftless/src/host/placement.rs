@@ -1,7 +1,8 @@
-//! The operations in which Driftless chooses the hosts: creating a group, draining a host, and rebalancing.
+//! The operations in which Driftless chooses the hosts: creating a group, draining a host, rebalancing, and growing groups.
 
 use super::error::{GroupError, refusal};
 use super::handle::{Host, Placer};
+use super::progress::Operation;
 use super::tasks::{self, GROUPS_AT_ONCE};
 use driftless_host::internal::{Command, MovePlan, Moves, NewGroups, Reply, Survey, summarise};
 use driftless_node::RequestError;
@@ -61,11 +62,10 @@ impl Host {
     pub async fn drain(&self, host: NodeId) -> Result<(), GroupError> {
         self.refresh_directory().await?;
         self.check_hosts(&[host].into()).await?;
+        let operation = self.operations.begin_drain(host);
         let survey = self.survey().await?;
         let plan = survey.plan_drain(host);
-        let mut reasons = self
-            .execute_plan(format!("the drain of host {}", host.0), &plan, GROUPS_AT_ONCE, survey)
-            .await?;
+        let mut reasons = self.execute_plan(&operation, &plan, GROUPS_AT_ONCE, survey).await?;
         reasons.extend(plan.left_alone);
         let remaining: BTreeMap<GroupId, String> = self.read_directory(|directory| {
             let groups = directory.groups().filter(|(_, record)| record.on(host).is_some());
@@ -93,11 +93,11 @@ impl Host {
     /// equally many members. It leaves groups alone that have witnesses, learners or a member that does not run.
     ///
     /// Returns the plan that it has executed, or fails with the groups whose moves have failed. If the future is dropped,
-    /// no further move begins. A repeated call makes the remaining moves.
+    /// no further move begins. A repeated call makes the remaining moves. The call fails while this host runs a [`drain`](Self::drain).
     pub async fn rebalance(&self) -> Result<MovePlan, GroupError> {
         let (plan, survey) = self.survey_for_rebalance().await?;
-        let failures =
-            self.execute_plan("rebalancing".into(), &plan, REBALANCED_AT_ONCE, survey).await?;
+        let operation = self.operations.begin("rebalancing".into());
+        let failures = self.execute_plan(&operation, &plan, REBALANCED_AT_ONCE, survey).await?;
         if failures.is_empty() {
             return Ok(plan);
         }
@@ -107,22 +107,51 @@ impl Host {
         )))
     }
 
-    async fn survey_for_rebalance(&self) -> Result<(MovePlan, Survey), RequestError> {
+    /// Adds voters to each group that has fewer than `voters`, for example after a cluster has grown from one host to
+    /// three. The new members get their hosts [as in a new group](Self::create_group_anywhere). No group shrinks.
+    ///
+    /// Returns the plan that it has executed, or fails with the groups that are still smaller. A repeated call continues.
+    pub async fn grow_groups(&self, voters: usize) -> Result<MovePlan, GroupError> {
+        self.check_no_drain()?;
         self.refresh_directory().await?;
         let survey = self.survey().await?;
-        tasks::blocking(|| (survey.plan_rebalance(), survey)).await
+        let (plan, survey) = tasks::blocking(move || (survey.plan_growth(voters), survey)).await?;
+        let operation = self.operations.begin("growing the groups".into());
+        let mut reasons = self.execute_plan(&operation, &plan, REBALANCED_AT_ONCE, survey).await?;
+        reasons.extend(plan.left_alone.clone());
+        if reasons.is_empty() {
+            return Ok(plan);
+        }
+        Err(GroupError::Incomplete(format!(
+            "some groups have fewer than {voters} voters:\n{}",
+            summarise(&reasons)
+        )))
+    }
+
+    async fn survey_for_rebalance(&self) -> Result<(MovePlan, Survey), GroupError> {
+        self.check_no_drain()?;
+        self.refresh_directory().await?;
+        let survey = self.survey().await?;
+        Ok(tasks::blocking(|| (survey.plan_rebalance(), survey)).await?)
+    }
+
+    /// Other plans would choose the drained host first, because it has the fewest members.
+    fn check_no_drain(&self) -> Result<(), GroupError> {
+        let Some(NodeId(host)) = self.operations.drained_host() else { return Ok(()) };
+        Err(GroupError::Incomplete(format!(
+            "host {host} is being drained: wait for that, remove the host, and then repeat this command"
+        )))
     }
 
     /// Returns the groups whose moves have failed.
     async fn execute_plan(
         &self,
-        name: String,
+        operation: &Operation,
         plan: &MovePlan,
         at_once: usize,
         survey: Survey,
-    ) -> Result<BTreeMap<GroupId, String>, RequestError> {
-        log::info!("{name} moves {} groups", plan.moves.len());
-        let operation = self.operations.begin(name);
+    ) -> Result<BTreeMap<GroupId, String>, GroupError> {
+        log::info!("{} moves {} groups", operation.name(), plan.moves.len());
         let clock = self.directory.shared.clock;
         let runtime = tasks::runtime()?;
         let mut moves = Moves::new(plan, at_once, &survey, clock.now());
@@ -133,6 +162,9 @@ impl Host {
                 return Ok(failures.clone());
             }
             while let Some((group, hosts)) = moves.begin_next() {
+                if !operation.is_drain() {
+                    self.check_no_drain()?;
+                }
                 let host = self.clone();
                 running.spawn_on(
                     async move { (group, host.move_group(group, hosts).await) },
@@ -142,7 +174,7 @@ impl Host {
             tokio::select! {
                 Some(ended) = running.join_next() => match tasks::joined(ended) {
                     (group, Ok(()) | Err(GroupError::Deleted(_))) => moves.end(group, Ok(())),
-                    (_, Err(GroupError::Request(RequestError::Stopped))) => return Err(RequestError::Stopped),
+                    (_, Err(GroupError::Request(RequestError::Stopped))) => return Err(RequestError::Stopped.into()),
                     (group, Err(error)) => moves.end(group, Err(error.to_string())),
                 },
                 survey = &mut next_survey => {

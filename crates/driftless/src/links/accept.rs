@@ -1,6 +1,6 @@
 //! The accepting side of peer links.
 
-use super::http::answer_if_http;
+use super::requests::answer_if_request;
 use super::{Direction, LinkContext, LinkEnd, configure_socket, peer_address, run_link};
 use crate::net::listen::{Accepted, PeerListener};
 use crate::net::security::Connection;
@@ -56,7 +56,7 @@ pub(crate) async fn accept(context: Arc<LinkContext>, listener: PeerListener) {
             let from = peer_address(&stream);
             let ip = from.rsplit_once(':').map_or(&*from, |(ip, _)| ip).to_owned();
             let end = match open(&context, stream, uses_tls).await {
-                Ok(mut connection) => match answer_if_http(&context, &mut connection).await {
+                Ok(mut connection) => match answer_if_request(&context, &mut connection).await {
                     Ok(first) => {
                         run_link(&context, connection, Direction::Accepted(&first)).await.end
                     }

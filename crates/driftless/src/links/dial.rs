@@ -5,7 +5,7 @@ use super::local::LocalDialler;
 use super::probe::probe;
 use super::{Direction, LinkContext, LinkEnd, LinkReport, configure_socket, run_link};
 use crate::net::address::{self, Address};
-use crate::net::resolve::resolve;
+use crate::net::resolve::{connect_to_any, resolve};
 use crate::net::security::Connection;
 use crate::net::unix_socket::unix_path;
 use crate::system::connect_unix;
@@ -259,22 +259,14 @@ async fn open(context: &LinkContext, address: &Address<'_>) -> io::Result<Connec
     }
 }
 
-/// Connects to one of the addresses of `endpoint`. Each has its own timeout, because some may belong to
-/// machines that do not respond.
+/// Connects to one of the addresses of `endpoint`. Some may belong to machines that do not respond.
 async fn connect_to(context: &LinkContext, endpoint: &str) -> io::Result<TcpStream> {
     let connect_timeout = context.limits.handshake_max;
     if let Some(path) = unix_path(endpoint) {
         return timeout(connect_timeout, connect_unix(path)).await?;
     }
-    let mut last_error = io::Error::from(io::ErrorKind::NotFound);
-    for address in timeout(connect_timeout, resolve(endpoint)).await?? {
-        match timeout(connect_timeout, TcpStream::connect(address)).await {
-            Ok(Ok(stream)) => return Ok(stream),
-            Ok(Err(error)) => last_error = error,
-            Err(elapsed) => last_error = elapsed.into(),
-        }
-    }
-    Err(last_error)
+    let addresses = timeout(connect_timeout, resolve(endpoint)).await??;
+    timeout(connect_timeout, connect_to_any(addresses)).await?
 }
 
 /// Exponential backoff up to a maximum, with random jitter so that members do not dial at the same

@@ -13,19 +13,20 @@ pub(crate) mod contact;
 mod dial;
 mod frame_decoder;
 mod halves;
-mod http;
 mod local;
 mod probe;
+mod requests;
 mod sender;
 
 pub(crate) use accept::accept;
 pub(crate) use dial::Dialler;
-pub(crate) use http::HttpHandler;
 pub(crate) use local::LocalNetwork;
+pub(crate) use requests::HttpHandler;
 
 use crate::inbox::{LinkInbox, LinkMessage, PeerLink};
 use crate::metrics::{Counters, add};
 use crate::net::failure_log::FailureLog;
+use crate::net::inquiry::InquiryHandler;
 use crate::net::security::{Connection, Security};
 use crate::net::unix_socket::is_unix;
 use crate::system;
@@ -37,8 +38,8 @@ use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::net::{Shutdown, SocketAddr};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
@@ -54,6 +55,8 @@ pub(crate) struct LinkContext {
     security: Option<Arc<dyn Security>>,
     /// Answers HTTP requests. `None`: they are invalid frames.
     pub(crate) http: Option<HttpHandler>,
+    /// Set once the member has a handle. Without it, inquiries are invalid frames.
+    pub(crate) inquiries: OnceLock<InquiryHandler>,
     failures: FailureLog,
     /// Notified when a connection is accepted, because an unreachable peer may be up again.
     accepted: Notify,
@@ -103,6 +106,7 @@ impl LinkContext {
             limits,
             security,
             http: None,
+            inquiries: OnceLock::new(),
             failures: FailureLog::default(),
             accepted: Notify::new(),
             next_id: AtomicU64::new(1),

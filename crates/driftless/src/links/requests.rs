@@ -1,7 +1,8 @@
-//! HTTP requests on the peer port, for an application that answers them. Each connection gets one
-//! response.
+//! The connections to the peer port that carry no frames: [inquiries](crate::net::inquiry), and HTTP requests for an
+//! application that answers them. Each connection gets one response.
 
 use super::{LinkContext, LinkEnd};
+use crate::net::inquiry;
 use crate::net::security::Connection;
 use std::io;
 use std::pin::Pin;
@@ -17,17 +18,19 @@ const METHODS: [&[u8; 4]; 7] = [b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"O
 const LINE_BYTES_MAX: u64 = 8 << 10;
 const REQUEST_BYTES_MAX: u64 = 1 << 20;
 
-/// Answers the connection if it begins with an HTTP request, which ends it. Otherwise returns the
+/// Answers the connection if it begins with such a request, which ends it. Otherwise returns the
 /// bytes that were read, which are less than the header of a frame.
-pub(super) async fn answer_if_http(
+pub(super) async fn answer_if_request(
     context: &LinkContext,
     connection: &mut Connection,
 ) -> Result<Vec<u8>, LinkEnd> {
-    let Some(handler) = &context.http else { return Ok(Vec::new()) };
+    if context.http.is_none() && context.inquiries.get().is_none() {
+        return Ok(Vec::new());
+    }
     let answered = async {
         match connection {
-            Connection::Plain(stream) => answer(stream, handler).await,
-            Connection::Secure(stream) => answer(stream, handler).await,
+            Connection::Plain(stream) => answer(stream, context).await,
+            Connection::Secure(stream) => answer(stream, context).await,
         }
     };
     match timeout(context.limits.handshake_max, answered).await {
@@ -43,13 +46,17 @@ pub(super) async fn answer_if_http(
 
 async fn answer(
     mut stream: impl AsyncRead + AsyncWrite + Unpin,
-    handler: &HttpHandler,
+    context: &LinkContext,
 ) -> io::Result<Option<[u8; 4]>> {
     let mut first = [0; 4];
     stream.read_exact(&mut first).await?;
-    if !METHODS.contains(&&first) {
-        return Ok(Some(first));
+    if let Some(handler) = context.inquiries.get().filter(|_| first == inquiry::MAGIC) {
+        inquiry::answer(&mut stream, handler).await?;
+        return Ok(None);
     }
+    let Some(handler) = context.http.as_ref().filter(|_| METHODS.contains(&&first)) else {
+        return Ok(Some(first));
+    };
     let mut line = first.to_vec();
     BufReader::new((&mut stream).take(LINE_BYTES_MAX)).read_until(b'\n', &mut line).await?;
     let response = handler(String::from_utf8_lossy(&line).into_owned()).await;

@@ -2,7 +2,7 @@
 //! host name and the port of a URL are used.
 
 use crate::net::unix_socket::unix_path;
-use driftless_url::{Scheme, host_and_port, split_scheme};
+use driftless_url::{Scheme, host_and_port, ip_address, split_scheme};
 
 /// One of the addresses of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +44,12 @@ impl<'a> Address<'a> {
     pub(crate) fn is_complete(&self) -> bool {
         let is_one = !self.endpoint.contains([' ', ';']);
         unix_path(self.endpoint).is_some() || is_one && host_and_port(self.endpoint).is_ok()
+    }
+
+    /// Whether it has a name that must be resolved.
+    pub(crate) fn has_host_name(&self) -> bool {
+        unix_path(self.endpoint).is_none()
+            && host_and_port(self.endpoint).is_ok_and(|(host, _)| ip_address(host).is_none())
     }
 
     /// The name that the certificate of the member must have: `host:port`, or the path of a Unix

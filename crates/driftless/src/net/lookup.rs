@@ -3,8 +3,9 @@
 
 use crate::cluster_id::{ClusterId, GROUP};
 use crate::net::address::{self, Address};
-use crate::net::resolve::connect;
+use crate::net::resolve::{connect, first_success, or_not_found, resolve_in_any_order};
 use crate::net::security::{Connection, Security};
+use crate::net::unix_socket::unix_path;
 use driftless_node::Members;
 use driftless_node::codec::PeerFrame;
 use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
@@ -54,8 +55,8 @@ pub enum LookupError {
     },
 }
 
-/// Asks the members at `addresses` (in the format of [`Builder::member`](crate::Builder)) in
-/// turn until one answers. `own` is the caller's own peer address.
+/// Asks the members at `addresses` (in the format of [`Builder::member`](crate::Builder)) until
+/// one answers. `own` is the caller's own peer address.
 pub async fn lookup(addresses: &[String], own: &str) -> Result<LookupResult, LookupError> {
     ask(addresses, own, None).await
 }
@@ -75,16 +76,25 @@ pub(crate) async fn ask(
     own: &str,
     security: Option<&dyn Security>,
 ) -> Result<LookupResult, LookupError> {
-    let mut last_error = LookupError::NoAddress;
-    for address in addresses.iter().flat_map(|address| address::parse(address)) {
-        let error = match timeout(LOOKUP_TIMEOUT, query(&address, own, security)).await {
-            Ok(Ok(found)) => return Ok(found),
-            Ok(Err(error)) => error,
-            Err(_) => io::ErrorKind::TimedOut.into(),
-        };
-        last_error = LookupError::NoAnswer { address: address.endpoint.to_owned(), error };
-    }
-    Err(last_error)
+    let attempts: Vec<_> = addresses
+        .iter()
+        .flat_map(|address| address::parse(address))
+        .map(|address| query_in_time(address, own, security))
+        .collect();
+    first_success(attempts).await.map_err(|error| error.unwrap_or(LookupError::NoAddress))
+}
+
+async fn query_in_time(
+    address: Address<'_>,
+    own: &str,
+    security: Option<&dyn Security>,
+) -> Result<LookupResult, LookupError> {
+    let error = match timeout(LOOKUP_TIMEOUT, query(&address, own, security)).await {
+        Ok(Ok(found)) => return Ok(found),
+        Ok(Err(error)) => error,
+        Err(_) => io::ErrorKind::TimedOut.into(),
+    };
+    Err(LookupError::NoAnswer { address: address.endpoint.to_owned(), error })
 }
 
 /// The time in which the member at `socket` answers, without the time to connect.
@@ -105,8 +115,19 @@ async fn query(
     own: &str,
     security: Option<&dyn Security>,
 ) -> io::Result<LookupResult> {
-    let stream = connect(address.endpoint).await?;
-    query_over(Connection::open(stream, address, security).await?, own).await
+    if unix_path(address.endpoint).is_some() {
+        let stream = connect(address.endpoint).await?;
+        return query_over(Connection::open(stream, address, security).await?, own).await;
+    }
+
+    // The name of a service may also lead to the caller, whose port accepts connections before it answers.
+    let query_at = |socket| async move {
+        let stream = TcpStream::connect(socket).await?;
+        query_over(Connection::open(stream, address, security).await?, own).await
+    };
+    let attempts: Vec<_> =
+        resolve_in_any_order(address.endpoint).await?.into_iter().map(query_at).collect();
+    first_success(attempts).await.map_err(or_not_found)
 }
 
 async fn query_over(connection: Connection, own: &str) -> io::Result<LookupResult> {

@@ -8,11 +8,19 @@ use crate::net::unix_socket::unix_path;
 use crate::system::connect_unix;
 use driftless_url::{canonical, socket_addresses};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::Pin;
+use std::task::Poll;
+use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// How long a silent address delays the next one, as in RFC 8305, section 5.
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 type Found = Result<Vec<SocketAddr>, String>;
 type Lookup = watch::Receiver<Option<Found>>;
@@ -30,19 +38,68 @@ pub(crate) async fn resolve(endpoint: &str) -> io::Result<Vec<SocketAddr>> {
     found.clone().unwrap_or_else(|| Ok(Vec::new())).map_err(io::Error::other)
 }
 
-/// Connects to `host:port`, trying all of its addresses.
+/// The addresses of `host:port`, in a random order. A process that accepts connections but does not answer then
+/// cannot hide the others for good.
+pub(crate) async fn resolve_in_any_order(endpoint: &str) -> io::Result<Vec<SocketAddr>> {
+    let mut addresses = resolve(endpoint).await?;
+    fastrand::shuffle(&mut addresses);
+    Ok(addresses)
+}
+
+/// Connects to any address of `host:port`.
 pub(crate) async fn connect(endpoint: &str) -> io::Result<TcpStream> {
     if let Some(path) = unix_path(endpoint) {
         return connect_unix(path).await;
     }
-    let mut last_error = io::Error::from(io::ErrorKind::NotFound);
-    for address in resolve(endpoint).await? {
-        match TcpStream::connect(address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => last_error = error,
+    connect_to_any(resolve_in_any_order(endpoint).await?).await
+}
+
+/// Connects to the first of `addresses` that accepts.
+pub(crate) async fn connect_to_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
+    let attempts = addresses.into_iter().map(TcpStream::connect).collect();
+    first_success(attempts).await.map_err(or_not_found)
+}
+
+/// The error of [`first_success`], for attempts on the addresses of a name.
+pub(crate) fn or_not_found(error: Option<io::Error>) -> io::Error {
+    error.unwrap_or_else(|| io::ErrorKind::NotFound.into())
+}
+
+/// Returns the first result, or else the last error if there was an attempt. Each attempt begins when an earlier one has
+/// failed, or after [`ATTEMPT_DELAY`].
+pub(crate) async fn first_success<T, E, F: Future<Output = Result<T, E>>>(
+    attempts: Vec<F>,
+) -> Result<T, Option<E>> {
+    let mut waiting = VecDeque::from(attempts);
+    let mut running: Vec<Pin<Box<F>>> = Vec::new();
+    let mut last_error = None;
+    loop {
+        running.extend(waiting.pop_front().map(Box::pin));
+        if running.is_empty() {
+            return Err(last_error);
+        }
+        let next_end = poll_fn(|context| {
+            for (index, attempt) in running.iter_mut().enumerate() {
+                if let Poll::Ready(result) = attempt.as_mut().poll(context) {
+                    return Poll::Ready((index, result));
+                }
+            }
+            Poll::Pending
+        });
+        let ended = if waiting.is_empty() {
+            Ok(next_end.await)
+        } else {
+            timeout(ATTEMPT_DELAY, next_end).await
+        };
+        match ended {
+            Ok((_, Ok(value))) => return Ok(value),
+            Ok((index, Err(error))) => {
+                drop(running.swap_remove(index));
+                last_error = Some(error);
+            }
+            Err(_elapsed) => {}
         }
     }
-    Err(last_error)
 }
 
 /// Returns the current lookup of this host name, or starts one.
@@ -70,6 +127,28 @@ fn begin(
 mod tests {
     use super::*;
     use std::sync::mpsc;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_address_delays_the_next_briefly_and_a_refusal_not_at_all() {
+        let (silent, refused, slow, fast) = ((9_000, false), (0, false), (600, true), (10, true));
+        for (attempts, expected) in [
+            (vec![silent, silent, fast], (Ok(2), 510)),
+            (vec![refused, refused, fast], (Ok(2), 10)),
+            (vec![slow, silent, silent], (Ok(0), 600)),
+            (vec![silent, refused], (Err(Some(0)), 9_000)),
+            (vec![], (Err(None), 0)),
+        ] {
+            let attempt = |(index, (ms, succeeds))| async move {
+                if ms > 0 {
+                    tokio::time::sleep(Duration::from_millis(ms)).await;
+                }
+                if succeeds { Ok(index) } else { Err(index) }
+            };
+            let began = tokio::time::Instant::now();
+            let result = first_success((0..).zip(attempts).map(attempt).collect()).await;
+            assert_eq!((result, began.elapsed().as_millis()), expected);
+        }
+    }
 
     #[tokio::test]
     async fn a_slow_name_server_does_not_delay_other_lookups() {

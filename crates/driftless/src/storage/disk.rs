@@ -16,6 +16,8 @@ pub(crate) const LOCK: &str = "lock";
 pub(crate) const ADMIN_SOCKET: &str = "admin.sock";
 /// Has the path of the file from which a new directory starts.
 pub(crate) const START_FROM: &str = "start-from";
+/// Begins the name of the mark with which a start has chosen its way into the cluster.
+pub(crate) const INTENT_PREFIX: &str = "intends-to-";
 /// Exists until a restore is complete.
 pub(crate) const RESTORING: &str = "restoring";
 /// Written by the log. A copy of a directory may lack the lock file, but has this file.

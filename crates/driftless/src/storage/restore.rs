@@ -1,7 +1,9 @@
 //! Creates the data directory of a member from a backup.
 
 use crate::cluster_id::{ClusterId, GROUP};
-use crate::storage::disk::{ADMIN_SOCKET, LOCK, RESTORING, RealDisk, SNAPSHOTS, START_FROM};
+use crate::storage::disk::{
+    ADMIN_SOCKET, INTENT_PREFIX, LOCK, RESTORING, RealDisk, SNAPSHOTS, START_FROM,
+};
 use driftless_node::codec::{Version, Versions};
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
@@ -199,6 +201,7 @@ pub(crate) fn files_in(directory: &Path) -> io::Result<Vec<PathBuf>> {
         let entry = entry?;
         match entry.file_name().to_str() {
             Some(ADMIN_SOCKET | LOCK | RESTORING | START_FROM | "lost+found") => {}
+            Some(name) if name.starts_with(INTENT_PREFIX) => {}
             Some(SNAPSHOTS) => files.extend(files_in(&entry.path())?),
             _ => files.push(entry.path()),
         }

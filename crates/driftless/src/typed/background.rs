@@ -30,3 +30,16 @@ fn start() -> io::Result<runtime::Handle> {
     })?;
     started.recv().map_err(io::Error::other)?
 }
+
+/// Runs `future` until `deadline`. The timer belongs to the background thread, because the caller's runtime need not have any.
+pub(crate) async fn until<T>(
+    deadline: tokio::time::Instant,
+    future: impl Future<Output = T>,
+) -> Option<T> {
+    let Ok(runtime) = runtime() else { return Some(future.await) };
+    let limited = {
+        let _within = runtime.enter();
+        tokio::time::timeout_at(deadline, future)
+    };
+    limited.await.ok()
+}

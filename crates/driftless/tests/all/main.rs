@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod cluster;
+mod discovery;
 mod export;
 mod full_disk;
 mod groups;

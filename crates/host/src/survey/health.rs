@@ -32,6 +32,7 @@ pub struct Health {
     has_majority: bool,
     /// The groups that the loss of one zone would stop, although a better placement exists.
     need_one_zone: Vec<GroupId>,
+    directory_needs_one_zone: bool,
 }
 
 /// The verdict on one group.
@@ -69,6 +70,7 @@ impl Survey {
             is_needed_by_directory: directory.needs_this_host,
             has_majority: directory.is_available,
             need_one_zone: self.groups_that_need_one_zone(),
+            directory_needs_one_zone: self.directory_needs_one_zone(),
         };
         let is_current =
             self.member(DIRECTORY, this_host).is_ok_and(|own| self.is_up_to_date(DIRECTORY, own));
@@ -105,6 +107,32 @@ impl Survey {
             }
         }
         health
+    }
+
+    /// The groups in which the voter on `host` has yet to start, to be re-admitted or to catch up. A group that is
+    /// broken for another reason does not count, because waiting would not help.
+    pub fn groups_catching_up_on(&self, host: NodeId) -> Vec<GroupId> {
+        let mut groups = Vec::new();
+        for (group, record) in self.directory.groups() {
+            let Some(id) = record.on(host).map(|placement| placement.member) else { continue };
+            if self.state_of(group, id).is_none() && record.moving.is_none() {
+                groups.push(group);
+                continue;
+            }
+            let Some(leader) = self.serving_leader(group) else { continue };
+            if self.has_stopped(group, id) || !self.is_up_to_date(group, leader) {
+                continue;
+            }
+
+            let members = leader.log.membership();
+            let is_current = self.member(group, id).is_ok_and(|own| {
+                own.log.integrity != Integrity::NewDisk && self.is_up_to_date(group, own)
+            });
+            if members.returning.contains(&id) || members.is_voter(id) && !is_current {
+                groups.push(group);
+            }
+        }
+        groups
     }
 
     /// The first problem for which the move of `group` may wait.
@@ -266,6 +294,13 @@ impl fmt::Display for Health {
                 f,
                 "The loss of one zone would stop {}: run `driftless app rebalance`.",
                 name_groups(&self.need_one_zone)
+            )?;
+        }
+        if self.directory_needs_one_zone {
+            writeln!(
+                f,
+                "One zone has at least half of the hosts. Its loss would stop the metadata group, and so \
+                 backups, moves and joins: add a host in another zone."
             )?;
         }
         Ok(())

@@ -99,6 +99,31 @@ impl Survey {
         plan
     }
 
+    /// Adds hosts to each group that has fewer than `voters` voters. The plan includes such moves in progress.
+    pub fn plan_growth(&self, voters: usize) -> MovePlan {
+        let mut spread = self.spread();
+        let mut plan = MovePlan::default();
+        for (group, record) in self.directory.groups() {
+            let kept = record.future_hosts();
+            let present = self.leader(group).map(|leader| leader.log.membership().voters.len());
+            if present.unwrap_or(kept.len()) >= voters {
+                continue;
+            }
+            if let Err(why) = self.check_movable(group, record) {
+                plan.left_alone.insert(group, why);
+                continue;
+            }
+
+            let hosts = spread.choose(kept, voters, |host| self.accepts(host, group));
+            if hosts.len() >= voters {
+                plan.add(group, record, hosts);
+            } else {
+                plan.left_alone.insert(group, self.too_few_hosts(group));
+            }
+        }
+        plan
+    }
+
     /// A host that is down may return, so only a drain replaces it.
     fn check_movable(&self, group: GroupId, record: &GroupRecord) -> Result<(), String> {
         let leader = self.serving_leader(group).ok_or(NO_LEADER)?;
@@ -125,8 +150,7 @@ impl Survey {
 
     /// The groups that the loss of one zone would stop, although other hosts could prevent that.
     pub(super) fn groups_that_need_one_zone(&self) -> Vec<GroupId> {
-        // With fewer zones, one of them always has half of the voters.
-        if self.zones.values().collect::<BTreeSet<_>>().len() < 3 {
+        if !self.has_three_zones() {
             return Vec::new();
         }
         let mut spread = self.spread();
@@ -144,6 +168,16 @@ impl Survey {
             }
         }
         groups
+    }
+
+    /// Whether the loss of one zone would stop the directory, in which all hosts vote.
+    pub(super) fn directory_needs_one_zone(&self) -> bool {
+        self.has_three_zones() && self.needs_one_zone(&self.hosts.keys().copied().collect())
+    }
+
+    /// With fewer zones, one of them always has half of the voters.
+    fn has_three_zones(&self) -> bool {
+        self.zones.values().collect::<BTreeSet<_>>().len() >= 3
     }
 
     /// Whether half of `hosts` or more are known to be in one zone.

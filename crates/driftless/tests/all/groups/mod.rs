@@ -2,6 +2,7 @@
 
 mod backups;
 mod clients;
+mod deployment;
 mod disks;
 mod lifecycle;
 mod neighbours;

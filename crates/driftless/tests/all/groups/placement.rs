@@ -77,6 +77,30 @@ async fn rebalancing_can_be_interrupted_and_leaves_a_group_with_a_learner_alone(
 }
 
 #[tokio::test]
+async fn rebalancing_is_refused_only_while_a_drain_runs() {
+    let hosts = LocalHosts::start(2, groups::<0>).unwrap();
+    let first = host(&hosts, 1);
+    create(&first, 0..4, &[2]).await;
+    whole(&first).await;
+    let mut drain = Box::pin(first.drain(NodeId(2)));
+    let is_refused = async {
+        loop {
+            if let Err(error) = first.plan_rebalance().await {
+                break error.to_string();
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        drained = &mut drain => panic!("no plan was refused: {drained:?}"),
+        refusal = is_refused => assert!(refusal.contains("host 2 is being drained"), "{refusal}"),
+    }
+    first.rebalance().await.unwrap_err();
+    drain.await.unwrap();
+    assert_eq!(first.rebalance().await.unwrap().moves.len(), 2);
+}
+
+#[tokio::test]
 async fn a_group_that_has_panicked_stays_behind_in_a_drain_and_a_backup() {
     let hosts = LocalHosts::start(3, groups::<0>).unwrap();
     let first = host(&hosts, 1);

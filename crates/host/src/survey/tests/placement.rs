@@ -4,7 +4,7 @@ use super::{LEADER, report};
 use crate::calls::HostResponse;
 use crate::directory::{Command, DIRECTORY, State};
 use crate::random::Random;
-use crate::report::{HostFacts, HostReport, MachineRange, MemberState, Running};
+use crate::report::{HostFacts, HostReport, Integrity, MachineRange, MemberState, Running};
 use crate::spread::Hosts;
 use crate::survey::{Moves, NewGroups, Survey};
 use driftless_node::raft::{GroupId, Index, NodeId, Time, Zone};
@@ -130,6 +130,48 @@ fn the_verdict_advises_other_zones_only_if_they_help_and_stays_healthy() {
             has_advice,
             "{on:?}"
         );
+    }
+}
+
+#[test]
+fn the_verdict_warns_of_a_zone_with_half_of_the_hosts() {
+    for (hosts, has_advice) in [(2, false), (3, false), (4, true), (5, false), (6, false)] {
+        let health = Cluster::new(hosts, &[1, 2]).survey().health(LEADER);
+        assert_eq!(health.to_string().contains("stop the metadata group"), has_advice, "{hosts}");
+    }
+}
+
+#[test]
+fn groups_grow_into_other_zones_and_never_shrink() {
+    let plan = Cluster::new(4, &[1]).survey().plan_growth(3);
+    assert_eq!(plan.moves.len() as u64, GROUPS);
+    assert!(plan.moves.values().all(|hosts| *hosts == ids(&[1, 2, 3])), "{plan}");
+
+    let plan = Cluster::new(2, &[1]).survey().plan_growth(3);
+    assert_eq!((plan.moves.len(), plan.left_alone.len() as u64), (0, GROUPS));
+    for voters in [1, 3] {
+        let plan = Cluster::new(4, &[1, 2, 3]).survey().plan_growth(voters);
+        assert!(plan.moves.is_empty() && plan.left_alone.is_empty(), "{plan}");
+    }
+}
+
+#[test]
+fn a_host_waits_for_its_own_members_but_not_for_broken_groups_or_other_hosts() {
+    type Change = fn(&mut Cluster);
+    let cases: [(Change, bool); 7] = [
+        (|_| {}, false),
+        (|cluster| cluster.member(2, BROKEN).applied = Index(0), true),
+        (|cluster| cluster.member(2, BROKEN).log.integrity = Integrity::NewDisk, true),
+        (|cluster| cluster.host(2).members.retain(|member| member.group != BROKEN), true),
+        (|cluster| *cluster.state(2, BROKEN) = MemberState::stopped("a bug"), false),
+        (|cluster| (1..=3).for_each(|host| cluster.member(host, BROKEN).applied = Index(0)), false),
+        (|cluster| _ = cluster.reports.insert(3, None), false),
+    ];
+    for (number, (change, waits)) in cases.into_iter().enumerate() {
+        let mut cluster = Cluster::new(3, &[1, 2, 3]);
+        change(&mut cluster);
+        let groups = cluster.survey().groups_catching_up_on(NodeId(2));
+        assert_eq!(groups, Vec::from_iter(waits.then_some(BROKEN)), "case {number}");
     }
 }
 
