@@ -11,6 +11,7 @@ use crate::error::{OpenError, is_full};
 use crate::group::COPY;
 use crate::mirrored_file;
 use bytes::{BufMut, Bytes, BytesMut};
+use driftless_codec::internal::is_successor_address;
 use driftless_codec::record::{EntryHead, StateHead};
 use driftless_codec::wire::{DecodeError, Reader, put_bytes};
 use driftless_codec::{BootstrapId, EntryKind, Founders, PeerAddress};
@@ -109,8 +110,10 @@ impl ClusterScan {
         for (index, PeerAddress { node_id, address }) in addresses {
             known.through = index;
             if let Some(founding) = BootstrapId::from_address(node_id, &address) {
-                // An uncommitted entry may still be replaced by another bootstrap. After a recovery, the last counts.
-                if index <= commit_index && !is_in_file {
+                // Two leaders may both have written an ID. The first counts, until a recovery replaces it.
+                let counts = !known.founding.is_complete() || is_successor_address(&address);
+                // An uncommitted entry may still be replaced by another bootstrap.
+                if counts && index <= commit_index && !is_in_file {
                     known.founding = founding;
                 }
                 continue;

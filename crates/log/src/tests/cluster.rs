@@ -6,6 +6,7 @@ use crate::internal::{Notes, SharedLog};
 use crate::memory::MemoryDisk;
 use crate::{Disk, KnownCluster, Log, Record, SnapshotMeta};
 use bytes::Bytes;
+use driftless_codec::internal::successor_address;
 use driftless_codec::{BootstrapId, Entry, EntryKind, Founders, PeerAddress};
 use driftless_raft::{GroupId, Index, NodeId, Position};
 use std::collections::BTreeMap;
@@ -48,6 +49,24 @@ fn addresses_are_read_from_the_log() {
     let known = open(&disk).identity.cluster;
     assert_eq!(addresses(&known), [(1, "a:1"), (2, "b:2,b:1")]);
     assert_eq!(known.founding, founding);
+}
+
+/// With another ID than the one that it applies, a restarted member would be refused by its cluster.
+#[test]
+fn the_first_bootstrap_id_counts_until_a_recovery() {
+    let disk = MemoryDisk::new();
+    let [first, second, recovered] = [7, 8, 9].map(|it| BootstrapId::by(&members()).completed(it));
+    let mut log = create(&disk);
+    for (index, address, expected) in [
+        (1, first.to_peer_address(), first),
+        (2, second.to_peer_address(), first),
+        (3, successor_address(recovered), recovered),
+    ] {
+        let mut record = entry_record(index, EntryKind::PeerAddress, address.encode());
+        record.hard_state.commit_index = Index(index);
+        log.append(&[record]).unwrap();
+        assert_eq!(open(&disk.fork()).identity.cluster.founding, expected);
+    }
 }
 
 #[test]
