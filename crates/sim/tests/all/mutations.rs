@@ -15,12 +15,13 @@ fn plan(sabotage: Sabotage, seed: u64) -> Plan {
     let mut plan = Plan { sabotage: Some(sabotage), settle_us, ..Plan::draw(seed) };
     match sabotage {
         Sabotage::HideWipe if plan.members > 2 => {
-            // Usually the peers detect it. So all disks are lost, one after the other.
+            // Usually the peers detect it, or the leader soon restores the entries. So all disks are lost in turn.
             for member in 1..=plan.members {
                 let fault =
                     Fault::WipeDisk { target: Target::Member(member), is_replacement: false };
                 let at_us = plan.active_us * member / (plan.members + 1);
                 plan.faults.push(PlannedFault { at_us, fault });
+                leave_with_laggards(&mut plan, member, at_us);
             }
             plan.loses_disks = true;
         }
@@ -34,6 +35,18 @@ fn plan(sabotage: Sabotage, seed: u64) -> Plan {
         _ => {}
     }
     plan
+}
+
+/// From `at_us` on, `member` reaches only members that have missed the last entries. They are a majority together.
+fn leave_with_laggards(plan: &mut Plan, member: u64, at_us: u64) {
+    const LAG_US: u64 = 1_500_000;
+    for distance in 0..plan.members - 1 {
+        let target = Target::Member((member + distance) % plan.members + 1);
+        let lags = distance < (plan.members - 1) / 2;
+        let (at_us, for_us) =
+            if lags { (at_us.saturating_sub(LAG_US), LAG_US) } else { (at_us, 2 * LAG_US) };
+        plan.faults.push(PlannedFault { at_us, fault: Fault::Isolate { target, for_us } });
+    }
 }
 
 /// Causes one election after another, with writes of the last leader still in progress on slow
@@ -161,7 +174,7 @@ const MUTATIONS: &[Mutation] = &[
         Sabotage::HideWipe,
         &[(28, "a member with a wiped disk returns under its old incarnation")],
         &[Property::LeaderCompleteness, Property::CommittedIsDurable],
-        1_000,
+        200,
     ),
     mutation(
         Sabotage::PurgeEarly,
