@@ -206,7 +206,7 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
         AppCommand::Readmit(it) => ask(&it.directory.data_dir, Request::Readmit(&it.member.id)),
         AppCommand::ReplaceDisk(it) => {
             mark_as_replacement(&it.data_dir)?;
-            Ok("Start the application.\n\
+            Ok("Start the application, unless it already waits for this command.\n\
                 In a single cluster, then run `driftless app readmit ID` on another member.\n\
                 With many groups, then wait until `driftless app status --check` succeeds.\n"
                 .into())

@@ -111,7 +111,9 @@ fn explain(directory: &Path, error: &io::Error) -> AdminError {
             "{shown} belongs to `driftless serve`: use `driftless status` and `driftless member`"
         )),
         ErrorKind::NotFound | ErrorKind::NotADirectory if !RealDisk::is_at(directory) => {
-            Refused(format!("{shown} is not the data directory of a member"))
+            Refused(format!(
+                "{shown} is not the data directory of a member, unless its first start still waits: see its log"
+            ))
         }
         ErrorKind::NotFound => Unavailable(format!(
             "{shown} has no socket {ADMIN_SOCKET}: start the member. If it runs, it uses a release \

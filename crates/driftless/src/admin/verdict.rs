@@ -1,7 +1,7 @@
 //! The verdict on a single group, for `driftless app status --check` and `--may-stop`. A member counts as healthy only
 //! if it has said so.
 
-use crate::net::inquiry::{Answer, MemberView, Standing};
+use crate::net::inquiry::{Answer, Standing};
 use driftless_node::raft::NodeId;
 use driftless_node::{Comparison, MemberKind, Members};
 use std::collections::BTreeMap;
@@ -28,10 +28,15 @@ impl Verdict {
     ) -> Self {
         let mut problems = Vec::new();
         let mut views = BTreeMap::new();
+        let mut empty = Vec::new();
         for (&id, answer) in answers {
-            match view_in(id, answer) {
-                Ok(view) => _ = views.insert(id, view),
-                Err(why) => problems.push(format!("member {id}: {why}")),
+            match answer {
+                Ok(Standing::Member(view)) if view.id == id.0 => _ = views.insert(id, view),
+                Ok(Standing::Empty(_)) => empty.push(id),
+                Ok(_) => {
+                    problems.push(format!("member {id}: another member answers at its address"));
+                }
+                Err(why) => problems.push(format!("member {id}: it does not answer ({why})")),
             }
         }
 
@@ -46,6 +51,15 @@ impl Verdict {
 
         let kind = |id: &NodeId| members.members.get(id).map(|member| member.kind);
         let votes = |id: &NodeId| kind(id).is_some_and(|kind| kind != MemberKind::Learner);
+        let voters = members.members.keys().filter(|id| votes(id)).count();
+        let remedy = if 2 * empty.iter().filter(|id| votes(id)).count() < voters {
+            "run `driftless app replace-disk` there"
+        } else {
+            "the others are no quorum, so see docs/library/operating.md#a-lost-majority"
+        };
+        problems
+            .extend(empty.iter().map(|id| format!("member {id}: it has lost its disk: {remedy}")));
+
         let serving = || views.iter().filter(|(_, view)| view.problem.is_none());
         let mut healthy = Vec::new();
         for (id, view) in &views {
@@ -67,7 +81,7 @@ impl Verdict {
         }
 
         healthy.retain(|id| *id != own && votes(id));
-        let is_quorum = 2 * healthy.len() > members.members.keys().filter(|id| votes(id)).count();
+        let is_quorum = 2 * healthy.len() > voters;
         let has_data = healthy.iter().any(|id| kind(id) == Some(MemberKind::Voter));
         let may_stop = is_available && is_settled && is_quorum && has_data;
         Self { problems, is_available, may_stop }
@@ -75,19 +89,6 @@ impl Verdict {
 
     pub(super) fn is_healthy(&self) -> bool {
         self.is_available && self.problems.is_empty()
-    }
-}
-
-fn view_in(id: NodeId, answer: &Answer) -> Result<&MemberView, String> {
-    match answer {
-        Ok(Standing::Member(view)) if view.id == id.0 => Ok(view),
-        Ok(Standing::Member(_) | Standing::OtherCluster) => {
-            Err("another member answers at its address".into())
-        }
-        Ok(Standing::Empty(_)) => {
-            Err("it has lost its disk: run `driftless app replace-disk` there".into())
-        }
-        Err(why) => Err(format!("it does not answer ({why})")),
     }
 }
 

@@ -45,6 +45,7 @@ impl Builder<Groups> {
         let counters = Arc::new(Counters::new(self.options.raft.heartbeat_interval_us));
         let (disk, storage) = self.open_host_storage(&initial, log_options, &counters)?;
         marks::remove(&self.directory);
+        self.check_own_address(&storage.stored.identity);
         let is_joining = self.continue_join()?;
 
         let (host, runner) = assemble(HostParts {

@@ -82,7 +82,7 @@ use tokio::runtime;
 /// ```
 pub struct Builder<M> {
     pub(crate) node_id: NodeId,
-    /// Set instead of the ID, until the start has chosen that.
+    /// Set if the start chooses the ID.
     own_address: Option<String>,
     pub(crate) cluster_id: ClusterId,
     pub(crate) directory: PathBuf,
@@ -411,6 +411,7 @@ impl<M: StateMachine> Builder<M> {
         let Storage { disk, log, identity, recovered, known_peers, snapshots } =
             storage::open(&self.directory, owner, &initial, log_options, promise_us, &counters)?;
         marks::remove(&self.directory);
+        self.check_own_address(&identity);
         let is_replacement = identity.replacement;
         let needs_operator = self.has_admin_socket && !self.options.readmit_lost_disks;
         if self.origin == Origin::Bootstrap && recovered.membership != initial.membership {

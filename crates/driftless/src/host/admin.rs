@@ -60,9 +60,7 @@ impl Host {
             }
             Request::GrowGroups(voters) => {
                 let grown = self.grow_groups(voters).await?.moves.len();
-                format!(
-                    "Each group has at least {voters} voters. Groups that have grown: {grown}.\n"
-                )
+                format!("Groups that have grown: {grown}. No group is smaller than {voters}.\n")
             }
             Request::Remove(word) => {
                 self.remove_host(host_id(word)?).await?;

@@ -22,7 +22,7 @@ impl Host {
         let deadline = self.deadline();
         self.directory.ready().await?;
         if self.hosts().members.get(&self.id()).is_none_or(|own| own.kind != MemberKind::Voter) {
-            return Err(NotReady("it is joining, and does not vote yet".into()));
+            return Err(NotReady("the host is joining, and does not vote yet".into()));
         }
         if self.has_caught_up.load(Relaxed) {
             return Ok(());
@@ -42,9 +42,11 @@ impl Host {
                 self.has_caught_up.store(true, Relaxed);
                 return Ok(());
             }
-            Some(Ok(groups)) => format!("it is catching up in {} groups", groups.len()),
+            Some(Ok(groups)) => format!("the host is catching up in {} groups", groups.len()),
             Some(Err(error)) => error.to_string(),
-            None => "it has not compared its members with those of the other hosts yet".into(),
+            None => {
+                "the host has not compared its members with those of the other hosts yet".into()
+            }
         };
         Err(NotReady(why))
     }

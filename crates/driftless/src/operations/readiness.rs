@@ -51,8 +51,10 @@ impl<M: StateMachine> Handle<M> {
             Ok(()) => return Ok(()),
             // A witness serves no reads.
             Err(RequestError::Witness) if self.status().leader.is_some() => return Ok(()),
-            Err(RequestError::NoLeader | RequestError::Witness) => "it knows no leader".into(),
-            Err(RequestError::TimedOut) => "it is catching up, or reaches no quorum".into(),
+            Err(RequestError::NoLeader | RequestError::Witness) => {
+                "the member knows no leader".into()
+            }
+            Err(RequestError::TimedOut) => "the member is catching up, or reaches no quorum".into(),
             Err(error) => error.to_string(),
         };
         Err(NotReady(why))
@@ -62,12 +64,12 @@ impl<M: StateMachine> Handle<M> {
         let id = self.status().node_id;
         let kind = self.shared.views.members.borrow().members.get(&id).map(|member| member.kind);
         let why = match kind {
-            None => "it waits until the cluster adds or re-admits it",
+            None => "the member waits until the cluster adds or re-admits it",
             Some(_) if self.shared.views.readmissions.borrow().contains_key(&id) => {
-                "it has a new disk, and does not vote yet"
+                "the member has a new disk, and does not vote yet"
             }
             Some(MemberKind::Learner) if self.shared.is_joining.load(Relaxed) => {
-                "it is joining, and does not vote yet"
+                "the member is joining, and does not vote yet"
             }
             Some(_) => return Ok(()),
         };

@@ -1,6 +1,7 @@
 //! Verdicts on generated groups.
 
 use super::*;
+use crate::net::inquiry::{EmptyProcess, MemberView, Stage};
 use driftless_node::raft::Membership;
 
 /// Up to five members, of which the last may be a witness or a learner. Member 1 asks.
@@ -64,4 +65,21 @@ fn voters_that_cannot_reach_each_other_elect_no_successor() {
     let answers = [1, 2, 3].map(answer).into();
     let verdict = Verdict::of(NodeId(1), &members, &Comparison::default(), &answers);
     assert!(!verdict.may_stop && !verdict.is_healthy(), "{verdict}");
+}
+
+#[test]
+fn a_lost_majority_gets_another_remedy_than_one_lost_disk() {
+    let members = Members::of(&Membership::of([1, 2, 3].map(NodeId)), |_| None);
+    let empty = EmptyProcess {
+        address: String::new(),
+        initial: BTreeMap::new(),
+        restores: false,
+        stage: Stage::New,
+    };
+    for (lost, remedy) in [(1, "replace-disk"), (2, "a-lost-majority")] {
+        let answers =
+            (1..=lost).map(|id| (NodeId(id), Ok(Standing::Empty(empty.clone())))).collect();
+        let verdict = Verdict::of(NodeId(3), &members, &Comparison::default(), &answers);
+        assert!(verdict.to_string().contains(remedy), "{verdict}");
+    }
 }

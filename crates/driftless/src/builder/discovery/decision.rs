@@ -164,13 +164,21 @@ impl Applicant {
             }
             Some(_) if obstacles.is_empty() => Step::Store(Intent::Bootstrap),
             Some(_) => Step::Wait(format!(
-                "it needs a running cluster, or all initial members for a new one; {}",
+                "no cluster answers, and a new one needs all initial members; {}",
                 obstacles.join("; ")
             )),
-            None if obstacles.is_empty() => {
-                Step::Wait("it has had a cluster, and lists no other member to ask".into())
+            None => {
+                let why = if self.stage() == Stage::Returning {
+                    "this member has had a cluster, so it bootstraps none unless it is started on an empty directory".into()
+                } else {
+                    format!(
+                        "{} is not among the initial members, so it can only join",
+                        self.address
+                    )
+                };
+                obstacles.insert(0, why);
+                Step::Wait(obstacles.join("; "))
             }
-            None => Step::Wait(format!("it needs a running cluster; {}", obstacles.join("; "))),
         }
     }
 
@@ -182,9 +190,12 @@ impl Applicant {
         } else if !self.initial.keys().eq(other.initial.keys())
             || !pairs.all(|(a, b)| is_same(a, b))
         {
-            Err("it has another list of the initial members".into())
+            Err(format!(
+                "it has another list of the initial members, or another order: {}",
+                other.initial.values().cloned().collect::<Vec<_>>().join(",")
+            ))
         } else if other.restores != self.restores() {
-            Err("only one of the two restores a file: run `driftless app restore` for all initial members".into())
+            Err("either it or this member restores no file: run `driftless app restore` for all initial members".into())
         } else if other.stage == Stage::Returning {
             Err("it has had a cluster".into())
         } else if other.stage == Stage::New && self.stage() == Stage::Bootstrapping {

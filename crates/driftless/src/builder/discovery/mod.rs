@@ -19,7 +19,7 @@ use crate::net::security::Security;
 use crate::running::block_on_own_thread;
 use crate::storage::disk::create_directory;
 use crate::storage::owner_of;
-use driftless_node::log::OpenError;
+use driftless_node::log::{Identity, OpenError};
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -66,7 +66,7 @@ impl<M> Builder<M> {
 
     /// For a builder without an ID: chooses the ID, the members and the origin.
     pub(super) fn discover(&mut self) -> Result<(), StartError> {
-        let Some(own) = self.own_address.take() else { return Ok(()) };
+        let Some(own) = self.own_address.clone() else { return Ok(()) };
         self.check_for_discovery(&own)?;
         self.reload_changed_certificates()?;
         let owner = match owner_of(&self.directory) {
@@ -128,6 +128,20 @@ impl<M> Builder<M> {
         Ok(())
     }
 
+    /// Warns if the data directory has another address for this member. Its next start with an empty disk would join.
+    pub(super) fn check_own_address(&self, identity: &Identity) {
+        if let Some(own) = &self.own_address
+            && let Some(stored) = identity.cluster.addresses.get(&self.node_id)
+            && !is_same(own, stored)
+        {
+            log::warn!(
+                "this process has the address {own}, but its data directory belongs to the member at {}: \
+                 check the address and the volume, or remove that member and let it join again",
+                stored.escape_debug()
+            );
+        }
+    }
+
     /// Finds the mistakes for which the start would otherwise wait, or fail after it has changed the cluster.
     fn check_for_discovery(&mut self, own: &str) -> Result<(), StartError> {
         if matches!(self.origin, Origin::Join | Origin::Through(_)) || self.options.witness {
@@ -167,7 +181,7 @@ impl Discovery {
             match PeerListener::bind(address, self.security.as_deref()) {
                 Err(StartError::Listen { error, .. }) if has_name && may_pass(&error) => {
                     waiting
-                        .pause(format!("its own name {address} leads to no address here: {error}"))
+                        .pause(format!("the name {address} leads to no address here: {error}"))
                         .await;
                 }
                 bound => return bound,
