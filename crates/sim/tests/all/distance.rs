@@ -106,10 +106,24 @@ fn run_at(distance: Distance, plan: &Plan, clients: Clients) -> (Timeline, RunRe
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn simulations_of_distant_members_succeed() {
-    // The commands are too small to fill a narrow link, so the snapshots must do that.
-    let verdict =
+    let mut verdict =
         Campaign::new(Plan::FIRST_DISTANT_SEED, 100).run(|_| Clients::with_padding(8_000), |_| {});
     assert!(verdict.is_good(), "{:#?}, missing: {:?}", verdict.failures, verdict.missing);
+
+    // The drawn commands and chunks are too small to fill a narrow link, other than by coincidence.
+    for seed in (Plan::FIRST_DISTANT_SEED..).take(20) {
+        let mut plan = Plan {
+            snapshot_chunk_bytes: 32 << 10,
+            snapshot_every_entries: 20,
+            retained_entries: 1,
+            ..Plan::draw(seed)
+        };
+        assert!(matches!(plan.faults[0].fault, Fault::Bandwidth { .. }));
+        plan.faults[0].fault = Fault::Bandwidth { us_per_kib: 30 * MILLI };
+        let outcome = World::new(plan, Clients::with_padding(16_000)).run();
+        assert_eq!(outcome.failure, None, "seed {seed}");
+        verdict.report.add(&outcome.report);
+    }
     assert!(verdict.report.of_distance().all(|(_, count)| count > 0), "{}", verdict.report);
 }
 
