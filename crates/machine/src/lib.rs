@@ -214,6 +214,20 @@ pub trait StateMachine: Send + 'static {
         let _ = tick;
     }
 
+    /// Whether the state machine implements [`StateMachine::use_later_ticks`]. Otherwise, each tick begins a batch.
+    #[doc(hidden)]
+    fn takes_later_ticks(&self) -> bool {
+        false
+    }
+
+    /// The next batch has these ticks after its first entry, each with the number of commands before it. A batch
+    /// that ends early must not apply the ticks after its last applied command. For a failure in one of these ticks,
+    /// [`Failure::command`] counts on after the last command of the batch.
+    #[doc(hidden)]
+    fn use_later_ticks(&mut self, ticks: Vec<(usize, Tick)>) {
+        let _ = ticks;
+    }
+
     /// How long after the last applied tick the next timer is due. The leader appends a tick then.
     fn next_timer(&self) -> Option<Duration> {
         None

@@ -4,9 +4,9 @@
 use crate::app::App;
 use crate::encoding::fingerprint;
 use crate::panics::catching;
-use crate::replica::{Output, Replica};
+use crate::replica::{Output, Replica, Ticks};
 use bytes::Bytes;
-use driftless_machine::{Failure, Tick};
+use driftless_machine::Failure;
 
 /// A state of N times this size is compared and decoded again every N commands, so that a large state
 /// does not make a test slow.
@@ -26,7 +26,7 @@ impl<A: App> Checks<A> {
     pub(crate) fn check(
         &mut self,
         replica: &Replica<A>,
-        (version, tick, commands): (u32, Option<Tick>, &[Bytes]),
+        (version, ticks, commands): (u32, &Ticks, &[Bytes]),
         hash: Option<u64>,
     ) -> Result<(), Failure> {
         self.commands_left = self.commands_left.saturating_sub(commands.len().max(1));
@@ -34,7 +34,7 @@ impl<A: App> Checks<A> {
         if let Some(copy) = &mut self.copy {
             let mut output = Output::new(commands.len(), true);
             let state = |it: &Replica<A>| catching(|| fingerprint(&it.compared()));
-            let what = match copy.apply(version, tick, commands, &mut output) {
+            let what = match copy.apply(version, ticks, commands, &mut output) {
                 Err(_) => Some("panics"),
                 Ok(()) if output.hash != hash => Some("gives another reply or event"),
                 Ok(()) if is_due && state(copy) != state(replica) => Some("reaches another state"),

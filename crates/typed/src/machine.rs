@@ -7,7 +7,7 @@ use crate::entry::{Entry, succeeded};
 use crate::error::CallError;
 use crate::frozen::{Freeze, MakeCopy, Purpose};
 use crate::panics::catching;
-use crate::replica::{Inspect, Output, Replica, Step};
+use crate::replica::{Inspect, Output, Replica, Step, Ticks};
 use crate::state::{Reader, State, Stopwatch};
 use bytes::Bytes;
 use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, Tick};
@@ -29,7 +29,7 @@ pub struct Typed<A: App> {
     /// The entry with this program's `Default`, until the cluster has its initial state.
     initial: Option<Bytes>,
     version: u32,
-    tick: Option<Tick>,
+    ticks: Ticks,
     reply_bytes_max: usize,
     next_timer: Option<Duration>,
     failure: Option<Failure>,
@@ -53,7 +53,7 @@ impl<A: App> Typed<A> {
             reader: Reader { state, answer_query: None },
             initial,
             version: 0,
-            tick: None,
+            ticks: Ticks::default(),
             reply_bytes_max: usize::MAX,
             next_timer: None,
             failure: None,
@@ -122,17 +122,20 @@ impl<A: App> Typed<A> {
         replica: &mut Replica<A>,
         commands: &[Bytes],
     ) -> Result<Vec<Bytes>, Failure> {
-        let (tick, began) = (self.tick.take(), Stopwatch::now());
+        let (mut ticks, began) = (std::mem::take(&mut self.ticks), Stopwatch::now());
         let is_checked = self.checks.is_some() || self.inspect.is_some();
         let mut output = Output::new(commands.len(), is_checked);
         (output.feed, output.inspect) = (Some(&*self.reader.state.feed), self.inspect.as_deref());
         output.reply_bytes_left = self.reply_bytes_max;
-        replica.apply(self.version, tick, commands, &mut output)?;
+        replica.apply(self.version, &ticks, commands, &mut output)?;
         let Output { replies, hash, .. } = output;
-        if let Some(checks) = &mut self.checks {
-            checks.check(replica, (self.version, tick, &commands[..replies.len()]), hash)?;
+        if replies.len() < commands.len() {
+            ticks.later.retain(|(commands_before, _)| *commands_before < replies.len());
         }
-        self.note_state(replica, began, tick.is_some());
+        if let Some(checks) = &mut self.checks {
+            checks.check(replica, (self.version, &ticks, &commands[..replies.len()]), hash)?;
+        }
+        self.note_state(replica, began, ticks.first.is_some() || !ticks.later.is_empty());
         Ok(replies)
     }
 
@@ -221,7 +224,15 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn use_tick(&mut self, tick: Tick) {
-        self.tick = Some(tick);
+        self.ticks.first = Some(tick);
+    }
+
+    fn takes_later_ticks(&self) -> bool {
+        true
+    }
+
+    fn use_later_ticks(&mut self, ticks: Vec<(usize, Tick)>) {
+        self.ticks.later = ticks;
     }
 
     fn next_timer(&self) -> Option<Duration> {

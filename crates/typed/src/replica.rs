@@ -55,6 +55,15 @@ pub struct Step<'a, A> {
 
 pub(crate) type Inspect<A> = dyn Fn(Step<'_, A>) -> Result<(), String> + Send;
 
+/// The ticks of a batch.
+#[derive(Default)]
+pub(crate) struct Ticks {
+    /// The tick with which the batch begins.
+    pub(crate) first: Option<Tick>,
+    /// The further ticks, each with the number of commands before it.
+    pub(crate) later: Vec<(usize, Tick)>,
+}
+
 /// The output of a batch, besides the new state.
 pub(crate) struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
@@ -98,7 +107,7 @@ impl<A: App> Replica<A> {
     pub(crate) fn apply(
         &mut self,
         version: u32,
-        tick: Option<Tick>,
+        ticks: &Ticks,
         entries: &[Bytes],
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure> {
@@ -106,34 +115,52 @@ impl<A: App> Replica<A> {
         let mut command = None;
         applying(command);
         let applied = catching(|| {
-            if let Some(tick) = tick {
-                self.agenda.advance(tick);
-                output.feed.inspect(|feed| feed.mark(self.steps, self.agenda.stamp()));
-                self.sessions.expire(micros(self.agenda.elapsed()));
-                while let Some((timer, due)) = self.agenda.take_due() {
-                    self.step(due, (Some(timer), None), output)?;
-                }
+            if let Some(tick) = ticks.first {
+                self.apply_tick(tick, output)?;
             }
-            for entry in entries {
-                command = Some(output.replies.len());
+            let mut later_ticks = ticks.later.iter().enumerate().peekable();
+            loop {
+                let done = output.replies.len();
+                if let Some((number, (_, tick))) = later_ticks.next_if(|(_, it)| it.0 == done) {
+                    // The member numbers these ticks after the commands.
+                    command = Some(entries.len() + number);
+                    applying(command);
+                    self.apply_tick(*tick, output)?;
+                    continue;
+                }
+
+                let Some(entry) = entries.get(done) else { return Ok(()) };
+                command = Some(done);
                 applying(command);
                 let reply = self.apply_entry(entry, output)?;
                 output.reply_bytes_left = output.reply_bytes_left.saturating_sub(reply.len());
                 output.replies.push(reply);
-                if output.reply_bytes_left == 0 {
-                    break;
+                // A batch with all of its replies is complete, so its last ticks must follow.
+                if output.reply_bytes_left == 0 && output.replies.len() < entries.len() {
+                    return Ok(());
                 }
             }
-            Ok(())
         });
         let applied = applied.unwrap_or_else(|message| {
-            let what = if command.is_some() { "its command" } else { "a timer" };
+            let is_command = command.is_some_and(|command| command < entries.len());
+            let what = if is_command { "its command" } else { "a timer" };
             Err(format!(
                 "`apply` has panicked on {what} ({message}): fix the program so that it handles \
                  this case, and restart the member, which then replays the log"
             ))
         });
         applied.map_err(|why| Failure { command, why })
+    }
+
+    /// Advances the time, and fires the timers that are due.
+    fn apply_tick(&mut self, tick: Tick, output: &mut Output<'_, A>) -> Result<(), String> {
+        self.agenda.advance(tick);
+        output.feed.inspect(|feed| feed.mark(self.steps, self.agenda.stamp()));
+        self.sessions.expire(micros(self.agenda.elapsed()));
+        while let Some((timer, due)) = self.agenda.take_due() {
+            self.step(due, (Some(timer), None), output)?;
+        }
+        Ok(())
     }
 
     fn apply_entry(&mut self, entry: &[u8], output: &mut Output<'_, A>) -> Result<Bytes, String> {

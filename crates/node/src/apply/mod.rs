@@ -2,6 +2,7 @@
 //! sessions and the members.
 
 pub(crate) mod applied_members;
+mod batch_ticks;
 pub(crate) mod portable;
 pub(crate) mod replay;
 pub(crate) mod restored_state;
@@ -10,6 +11,7 @@ pub(crate) mod sidecar;
 pub(crate) mod tally;
 
 use crate::apply::applied_members::AppliedMembers;
+use crate::apply::batch_ticks::BatchTicks;
 use crate::apply::sessions::{Admission, AdmittedCommand, Sessions};
 use crate::apply::tally::ComparisonEntry;
 use crate::envelope::{Envelope, OpenSession, SessionId};
@@ -19,7 +21,6 @@ use crate::timekeeper::tick_in;
 use bytes::Bytes;
 use driftless_codec::{Entry, EntryKind, Founders, PeerAddress, Version, Versions};
 use driftless_log::SnapshotMeta;
-use driftless_machine::Tick;
 use driftless_raft::{Index, Membership, Position};
 use std::sync::Arc;
 use std::vec::IntoIter;
@@ -33,8 +34,8 @@ pub(crate) struct Applier {
     target: Index,
     /// The batch that the state machine is applying.
     outstanding: Option<Outstanding>,
-    /// The tick with which the last prepared batch begins.
-    tick: Option<Tick>,
+    /// The ticks of the last prepared batch.
+    pub(crate) ticks: BatchTicks,
     /// Whether entries are being read back from the log.
     reading: bool,
     /// The last reported membership.
@@ -94,7 +95,7 @@ impl Applier {
             members: members.into(),
             target: applied.index,
             outstanding: None,
-            tick: None,
+            ticks: BatchTicks::default(),
             reading: false,
             read_ahead: IntoIter::default(),
         }
@@ -123,21 +124,17 @@ impl Applier {
         self.outstanding.is_some()
     }
 
-    /// The tick with which the current batch begins.
-    pub(crate) fn tick(&self) -> Option<Tick> {
-        self.tick
-    }
-
     /// The entry with a command of the current batch; without a command, its first entry.
     pub(crate) fn entry_of(&self, command: Option<usize>) -> Index {
         let found = command.and_then(|command| self.entries().nth(command));
         found.unwrap_or(self.applied.index.next())
     }
 
-    /// The entries with the commands of the current batch.
+    /// The entries with the commands of the current batch, and then those with its later ticks.
     pub(crate) fn entries(&self) -> impl Iterator<Item = Index> {
         let admitted = self.outstanding.iter().flat_map(|it| &it.admitted);
-        admitted.filter(|it| it.is_fresh).map(|it| it.position.index)
+        let commands = admitted.filter(|it| it.is_fresh).map(|it| it.position.index);
+        commands.chain(self.ticks.later_entries())
     }
 
     /// The Raft algorithm allows to apply the entries up to `last`.
@@ -220,7 +217,7 @@ impl Applier {
                 return Err(StopReason::WrongReplies { commands, replies });
             };
             self.begin_batch(through, admitted.split_off(next), commands.split_off(replies.len()));
-            self.tick = None;
+            self.ticks.skip(replies.len());
         }
         Arc::make_mut(&mut self.sessions).settle(&admitted, replies);
         Ok(Some((through, admitted)))
@@ -263,11 +260,13 @@ impl Applier {
     }
 
     /// Prepares a batch from `entries`, which follow the last applied entry, and checks their
-    /// commands against the client sessions. `count` is the number of entries.
+    /// commands against the client sessions. `count` is the number of entries. The callers
+    /// at this member use `own_session`.
     pub(crate) fn prepare<'a>(
         &mut self,
         entries: impl Iterator<Item = &'a Entry>,
         count: usize,
+        own_session: Option<SessionId>,
     ) -> Prepared {
         let (sessions, applied_members) =
             (Arc::make_mut(&mut self.sessions), Arc::make_mut(&mut self.members));
@@ -277,22 +276,21 @@ impl Applier {
             admitted: Vec::with_capacity(count),
             ..Prepared::default()
         };
+        let mut has_own_command = false;
         for entry in entries {
-            // An entry that opens or ends sessions must begin a batch: see `sessions.rs`. So must
-            // a tick and an agreement on versions, because the state machine uses one time and one
-            // version for all commands of a batch.
             let tick = tick_in(entry);
-            let begins_batch = tick.is_some()
-                || matches!(
-                    entry.kind,
-                    EntryKind::Session | EntryKind::Membership | EntryKind::Versions
-                );
-            if begins_batch && prepared.entries > 0 {
+            if prepared.entries == 0 {
+                self.ticks.begin(tick);
+            } else if let Some(tick) = tick {
+                // A caller does not wait for commands that have arrived later than its own.
+                if has_own_command || !self.ticks.has_room() {
+                    break;
+                }
+                self.ticks.add(tick, entry.position.index, prepared.commands.len());
+            } else if begins_batch(entry.kind) {
                 break;
             }
-            if prepared.entries == 0 {
-                self.tick = tick;
-            }
+
             let next = prepared.through.index.next();
             assert_eq!(entry.position.index, next, "entries are applied in log order");
             prepared.through = entry.position;
@@ -332,6 +330,7 @@ impl Applier {
                 }
                 EntryKind::Command => {
                     let Ok(envelope) = Envelope::decode(&entry.payload) else { continue };
+                    has_own_command |= Some(envelope.session) == own_session;
                     match sessions.admit(entry.position, &envelope) {
                         Admission::Fresh(admitted) => {
                             prepared.commands.push(envelope.command);
@@ -351,6 +350,12 @@ impl Applier {
         }
         prepared
     }
+}
+
+/// An entry that opens or ends sessions must begin a batch: see `sessions.rs`. So must an agreement on versions,
+/// because the state machine uses one version for all commands of a batch.
+fn begins_batch(kind: EntryKind) -> bool {
+    matches!(kind, EntryKind::Session | EntryKind::Membership | EntryKind::Versions)
 }
 
 /// Applies an entry about members, addresses or versions. Returns whether it has changed anything.

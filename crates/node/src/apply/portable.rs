@@ -24,7 +24,7 @@ impl PortableEntry {
     /// The effect of `entry`, which must be the next entry of `replay`. A repeated command has none.
     pub fn of(entry: &Entry, replay: &mut Replay) -> Self {
         let applier = &mut replay.0;
-        let prepared = applier.prepare(std::iter::once(entry), 1);
+        let prepared = applier.prepare(std::iter::once(entry), 1, None);
         let command = prepared.commands.first().cloned();
         let replies = vec![Bytes::new(); prepared.commands.len()];
         applier.begin_batch(prepared.through, prepared.admitted, prepared.commands);

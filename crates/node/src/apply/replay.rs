@@ -33,13 +33,13 @@ impl Replay {
         machine: &mut impl StateMachine,
     ) -> Result<(), StopReason> {
         while !entries.is_empty() {
-            let prepared = self.0.prepare(entries.iter(), entries.len());
+            let prepared = self.0.prepare(entries.iter(), entries.len(), None);
             if let Some(placeholder) = prepared.placeholder {
                 return Err(StopReason::WithoutData(placeholder));
             }
             self.0.begin_batch(prepared.through, prepared.admitted, prepared.commands.clone());
             machine.use_version(self.0.members().agreed().machine);
-            if let Some(tick) = self.0.tick() {
+            if let Some(tick) = self.0.ticks.first() {
                 machine.use_tick(tick);
             }
             let (through, commands) = (applied_position(prepared.through), &prepared.commands);

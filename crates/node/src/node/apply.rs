@@ -70,7 +70,8 @@ impl Node {
         if let Some(entries) = self.applier.take_read_ahead(first) {
             self.apply_read(entries, actions);
         } else if let Some(entries) = self.storage.payloads.range(first, last, bytes_max) {
-            let prepared = self.applier.prepare(entries.iter(), entries.count());
+            let session = self.requests.proposals.session();
+            let prepared = self.applier.prepare(entries.iter(), entries.count(), session);
             self.apply(prepared, actions);
         } else {
             self.read_to_apply(first, last, actions);
@@ -110,7 +111,8 @@ impl Node {
             return;
         }
         let read = entries.as_slice();
-        let prepared = self.applier.prepare(read.iter(), read.len());
+        let session = self.requests.proposals.session();
+        let prepared = self.applier.prepare(read.iter(), read.len(), session);
         entries.by_ref().take(prepared.entries as usize).for_each(drop);
         self.applier.keep_read_ahead(entries);
         self.apply(prepared, actions);

@@ -13,6 +13,7 @@ impl Node {
     /// event, and before each event that reports an applied batch or a loaded snapshot.
     pub fn observe_machine(&mut self, machine: &impl StateMachine, actions: &mut Vec<Action>) {
         self.timekeeper.observe(machine.time_since(), machine.next_timer());
+        self.applier.ticks.allows_later = machine.takes_later_ticks();
         self.snapshots.set_state_bytes(machine.snapshot_bytes());
         match machine.initial_command() {
             None => self.requests.proposals.end_initial(),
@@ -90,7 +91,8 @@ pub fn applied_position(position: Position) -> AppliedPosition {
 
 /// Returns a function that tells the state machine the conditions of the next batch.
 fn announce<M: StateMachine>(node: &Node) -> impl FnOnce(&mut M) + Send + use<M> {
-    let (version, tick) = (node.agreed_versions().machine, node.applier.tick());
+    let version = node.agreed_versions().machine;
+    let (tick, later_ticks) = (node.applier.ticks.first(), node.applier.ticks.later());
     let reply_bytes_max = node.reply_bytes_max();
     move |machine| {
         machine.use_version(version);
@@ -98,6 +100,7 @@ fn announce<M: StateMachine>(node: &Node) -> impl FnOnce(&mut M) + Send + use<M>
         if let Some(tick) = tick {
             machine.use_tick(tick);
         }
+        machine.use_later_ticks(later_ticks);
     }
 }
 

@@ -90,6 +90,14 @@ macro_rules! forward_to_inner {
             self.inner.use_tick(tick);
         }
 
+        fn takes_later_ticks(&self) -> bool {
+            self.inner.takes_later_ticks()
+        }
+
+        fn use_later_ticks(&mut self, ticks: Vec<(usize, Tick)>) {
+            self.inner.use_later_ticks(ticks);
+        }
+
         fn next_timer(&self) -> Option<Duration> {
             self.inner.next_timer()
         }

@@ -6,4 +6,5 @@ mod formats;
 mod snapshots;
 mod streams;
 mod support;
+mod ticks;
 mod values;

@@ -9,6 +9,7 @@ mod neighbours;
 mod other_clusters;
 mod proxy;
 mod released;
+mod replay;
 mod restarts;
 
 use crate::support::{Cluster, fast_elections, reserve_port};

@@ -118,6 +118,14 @@ impl StateMachine for SharedMachine {
         self.lock().machine.use_tick(tick);
     }
 
+    fn takes_later_ticks(&self) -> bool {
+        self.lock().machine.takes_later_ticks()
+    }
+
+    fn use_later_ticks(&mut self, ticks: Vec<(usize, Tick)>) {
+        self.lock().machine.use_later_ticks(ticks);
+    }
+
     fn next_timer(&self) -> Option<Duration> {
         self.lock().machine.next_timer()
     }
