@@ -6,7 +6,7 @@
 use super::decoder::{Decoder, Mode};
 use super::error::Error;
 use super::writer::{Container, Open, Writer, hash_of_name};
-use super::{EXTENSION, Summary};
+use super::{EXTENSION, Summary, prefetch};
 use bytes::Bytes;
 use serde::ser::{self, Serialize};
 use std::any::type_name;
@@ -316,6 +316,25 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
         items.try_for_each(|item| compound.element(&item))?;
         compound.finish()
     }
+
+    fn collect_map<K: Serialize, V: Serialize, I: IntoIterator<Item = (K, V)>>(
+        self,
+        entries: I,
+    ) -> Result<(), Error> {
+        let mut entries = entries.into_iter().fuse();
+        let length = entries.size_hint().0;
+        let mut compound = self.begin(Container::Map, length, "")?;
+        if !prefetch::is_worthwhile::<K, V>(length) {
+            entries.try_for_each(|entry| compound.entry(entry))?;
+            return compound.finish();
+        }
+
+        let mut next = Vec::new();
+        while prefetch::take_next(&mut entries, &mut next) {
+            next.drain(..).try_for_each(|entry| compound.entry(entry))?;
+        }
+        compound.finish()
+    }
 }
 
 /// Serde shows a hash set as a sequence. Only the name of its type, or that of its iterator, tells them
@@ -353,6 +372,12 @@ impl Compound<'_, '_> {
         self.encoder.part(value).map_err(|error| error.within(self.name, ""))?;
         self.encoder.writer.end_element(&mut self.open);
         Ok(())
+    }
+
+    #[inline]
+    fn entry(&mut self, (key, value): (impl Serialize, impl Serialize)) -> Result<(), Error> {
+        self.encoder.part(&key)?;
+        self.element(&value)
     }
 
     #[inline]

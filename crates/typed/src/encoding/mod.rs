@@ -7,6 +7,7 @@
 mod decoder;
 mod encoder;
 mod error;
+mod prefetch;
 mod reader;
 mod writer;
 

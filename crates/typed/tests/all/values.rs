@@ -15,9 +15,11 @@ use model::{
     Value, check_input, decoded_by_rmp, seeds,
 };
 use serde::de::DeserializeOwned;
+use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
 use std::borrow::Cow;
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::fmt::Debug;
 use std::time::Duration;
@@ -389,4 +391,40 @@ fn no_depth_overflows_the_stack() {
         }
         assert!(decode_tolerantly::<Bare>(b"\x05").is_err());
     });
+}
+
+/// Writes a map entry by entry, which the encoder cannot read ahead.
+struct EntryByEntry<'a, K, V>(&'a BTreeMap<K, V>);
+
+impl<K: Serialize, V: Serialize> Serialize for EntryByEntry<'_, K, V> {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        let mut map = out.serialize_map(Some(self.0.len()))?;
+        self.0.iter().try_for_each(|(key, value)| map.serialize_entry(key, value))?;
+        map.end()
+    }
+}
+
+/// Counts how often it is serialized.
+#[derive(Default)]
+struct Counted(Cell<u64>);
+
+impl Serialize for Counted {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        out.serialize_u64(self.0.replace(self.0.get() + 1))
+    }
+}
+
+#[test]
+fn reading_ahead_in_a_large_map_changes_nothing() {
+    let text = |number: usize| "é".repeat(number % 3) + &number.to_string()[..number % 2];
+    for length in [1_023, 1_024, 1_025, 5_000] {
+        let texts: BTreeMap<_, _> = (0..length).map(|it| (it.to_string(), text(it))).collect();
+        assert_eq!(encoded(&texts), encoded_by_rmp(&texts));
+        assert_eq!(fingerprint(&texts), fingerprint(&EntryByEntry(&texts)));
+
+        let counted: BTreeMap<_, _> =
+            texts.into_keys().map(|it| (it, Counted::default())).collect();
+        encoded(&counted);
+        assert!(counted.values().all(|it| it.0.get() == 1));
+    }
 }
