@@ -14,7 +14,7 @@ pub(crate) fn uptime() -> Duration {
     clock_gettime(ClockId::Boottime).try_into().unwrap_or_default()
 }
 
-/// Removes the content of a file from the page cache, from `offset` on.
+/// From `offset` on, removes the clean pages of a file from the page cache, and starts to write the dirty pages.
 pub(crate) fn drop_cache(file: &File, offset: u64) {
     let _ = fadvise(file, offset, None, Advice::DontNeed);
 }

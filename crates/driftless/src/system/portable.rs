@@ -23,7 +23,7 @@ fn latest_of(reading: Duration, latest_ns: &AtomicU64) -> Duration {
     reading.max(Duration::from_nanos(previous_ns))
 }
 
-/// Does nothing. Only Linux needs this hint, for its count of written bytes.
+/// Does nothing. Only Linux takes this hint.
 pub(crate) fn drop_cache(_file: &File, _offset: u64) {}
 
 /// The system's own limit applies, so a connection to a failed machine stays open for longer.

@@ -50,7 +50,7 @@ pub(crate) fn open_files_max() -> u64 {
     u64::MAX
 }
 
-/// Does nothing. Only Linux needs this hint, for its count of written bytes.
+/// Does nothing. Only Linux takes this hint.
 pub(crate) fn drop_cache(_file: &File, _offset: u64) {}
 
 /// Connections in the state TIME_WAIT do not occupy a port. `SO_REUSEADDR` would let two members listen

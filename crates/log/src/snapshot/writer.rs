@@ -114,6 +114,9 @@ impl<D: Disk> SnapshotWriter<D> {
                 self.block.truncate(BLOCK_HEAD);
                 if self.blocks.is_multiple_of(self.blocks_per_sync) {
                     self.sync()?;
+                } else if self.blocks.is_multiple_of(BLOCKS_PER_SYNC) {
+                    // The disk writes these blocks while the next ones arrive, which shortens the sync.
+                    self.file.drop_cache(self.header.block_offset(self.blocks - BLOCKS_PER_SYNC));
                 }
             }
         }
