@@ -135,8 +135,9 @@ class Cluster(ExitStack):
         words = self.places[i].run("cat", f"/proc/{self.pids[i]}/{file}").split()
         return int(words[words.index(f"{field}:") + 1])
 
-    def http(self, i: int, path: str, body: object = None) -> str:
-        with self.places[i].entered(), closing(http.client.HTTPConnection(self.endpoints[i], timeout=30)) as connection:
+    def http(self, i: int, path: str, body: object = None, timeout: float = 30) -> str:
+        connection = http.client.HTTPConnection(self.endpoints[i], timeout=timeout)
+        with self.places[i].entered(), closing(connection):
             connection.request("GET" if body is None else "POST", path, None if body is None else json.dumps(body))
             response = connection.getresponse()
             if response.status != 200:

@@ -91,7 +91,7 @@ def cluster_with_tls(server: Server) -> Iterator[Cluster]:
 
 def command(cluster: Cluster, nodes: int, *options: str) -> list[str]:
     return [
-        *(cluster.clients[0], "bench", "kubernetes", f"--nodes={nodes}", "--json", "--keep-keys", *options),
+        *(cluster.clients[0], "bench", "kubernetes", f"--nodes={nodes}", "--json", *options),
         *(f"--cacert={cluster.tls}.crt", f"--cert={cluster.tls}.crt", f"--key={cluster.tls}.key"),
         *("--endpoints=" + ",".join(cluster.tls_endpoints), "--pids=" + ",".join(map(str, cluster.pids))),
     ]
@@ -109,7 +109,7 @@ def generator(cluster: Cluster, nodes: int, *options: str) -> Iterator[subproces
             raise RuntimeError("the generator could not load the objects")
         return any(int(cluster.status(i)["header"]["revision"]) >= loaded_revision for i in range(3))
 
-    words = command(cluster, nodes, f"--warmup={WARMUP_SECONDS}", *options)
+    words = command(cluster, nodes, f"--warmup={WARMUP_SECONDS}", "--keep-keys", *options)
     with subprocess.Popen(words, stdout=subprocess.PIPE) as process:
         try:
             wait_for("the objects to be loaded", is_loaded, LOAD_SECONDS_MAX)

@@ -106,7 +106,9 @@ def own_device() -> Iterator[Place]:
 class Network:
     """Three network namespaces. A process relays their IP packets between TUN devices, so the kernel needs no netem."""
 
-    def __init__(self, stack: ExitStack) -> None:
+    def __init__(self, stack: ExitStack, is_distant: bool = True) -> None:
+        self.round_trip_ms = ROUND_TRIP_MS if is_distant else [[0] * 3] * 3
+        self.is_first_cut = multiprocessing.RawValue(ctypes.c_bool, False)
         self.loss = multiprocessing.RawValue(ctypes.c_double, 0)
         self.is_narrow = multiprocessing.RawValue(ctypes.c_bool, False)
         self.places: list[Place] = []
@@ -144,12 +146,14 @@ class Network:
                 source, target = self.devices.index(device), packet[19] - 1
                 if packet[0] >> 4 != 4 or target not in range(3) or random.random() < self.loss.value:
                     continue
+                if self.is_first_cut.value and 0 in (source, target):
+                    continue
                 if self.is_narrow.value and 2 in (source, target):
                     if busy_until[target == 2] > sent + NARROW_QUEUE_SECONDS:
                         continue
                     sent = max(sent, busy_until[target == 2]) + len(packet) / NARROW_BYTES_PER_SECOND
                     busy_until[target == 2] = sent
-                heapq.heappush(in_flight, (sent + ROUND_TRIP_MS[source][target] / 2000, target, packet))
+                heapq.heappush(in_flight, (sent + self.round_trip_ms[source][target] / 2000, target, packet))
             while in_flight and in_flight[0][0] <= time.monotonic():
                 _, target, packet = heapq.heappop(in_flight)
                 os.write(self.devices[target], packet)

@@ -16,6 +16,7 @@ from typing import NamedTuple
 import control_plane
 import etcd_benchmark
 import lasting
+import silent
 import sizes
 from cluster import Cluster, Server, wait_for
 from figures import Figure, Figures, print_figures
@@ -279,7 +280,7 @@ def watchers(server: Server, stack: ExitStack) -> Figures:
 
 def restart(server: Server, stack: ExitStack) -> Figures:
     cluster = stack.enter_context(control_plane.cluster_with_tls(server))
-    options = "--seconds=10ms", "--warmup=1ms", "--compaction-interval=0"
+    options = "--seconds=10ms", "--warmup=1ms", "--compaction-interval=0", "--keep-keys"
     # An overloaded server fails the command after the objects are loaded, but there is a report then.
     if not subprocess.run(control_plane.command(cluster, 100_000, *options), stdout=subprocess.PIPE).stdout:
         raise RuntimeError(f"{server.name}: the objects could not be loaded")
@@ -316,6 +317,7 @@ TABLES = {
     "distant": Table(distant, "work | figure", NAMESPACES),
     "loss": Table(loss, "work | figure", NAMESPACES),
     "lasting": Table(lasting.measure, "fault", f"{NAMESPACES} && strace -V", ratio=""),
+    "silent": Table(silent.measure, "fault", NAMESPACES, ratio=""),
     "written": Table(written, "bytes per put", "mkfs.ext4 -V && losetup --find"),
     "takeover": Table(takeover, "etcd's database", ratio=""),
     "growth": Table(growth, "CPU time, s | N", "go version", repetitions=1, ratio=""),
@@ -365,7 +367,7 @@ def main() -> None:
         failed, output = subprocess.getstatusoutput(NEEDS[name])
         if HOSTS and name != "requests":
             failed, output = True, "it does not run on HOSTS"
-        elif name in ("distant", "loss", "lasting", "written") and os.geteuid() != 0:
+        elif name in ("distant", "loss", "lasting", "silent", "written") and os.geteuid() != 0:
             failed, output = True, "it needs root"
         if failed:
             print(f"SKIPPED: {name}: {output}", file=sys.stderr)

@@ -1,7 +1,9 @@
 //! Three processes of one implementation. A member prints its status for each line of its input,
 //! and exits at the end of the input. So it also exits if this program is killed.
 
-use crate::{Implementation, Result, Settings, on_bytes, on_frozen, on_openraft, on_typed};
+use crate::{
+    Contender, Implementation, Result, Settings, on_bytes, on_frozen, on_openraft, on_typed,
+};
 use driftless::{Running, machine::StateMachine};
 use driftless_harness::{Process, reserve_address};
 use driftless_peers::ThreadTimes;
@@ -19,26 +21,30 @@ pub struct Status {
     pub leader: u64,
     pub snapshot_index: u64,
     pub state_bytes: u64,
+    pub applied: u64,
 }
 
 pub struct Cluster {
     members: Vec<Process>,
+    commands: Vec<Command>,
     client_addresses: Vec<String>,
     directory: TempDir,
 }
 
 impl Cluster {
-    pub fn start(service: Implementation, parent: &Path, snapshot_every: u64) -> Result<Self> {
+    pub fn start(contender: &Contender, parent: &Path, snapshot_every: u64) -> Result<Self> {
         let addresses = || (0..3).map(|_| reserve_address()).collect::<Vec<_>>();
         let (peers, client_addresses) = (addresses(), addresses());
         let directory = TempDir::with_prefix_in("service-", parent)?;
-        let mut cluster = Self { members: Vec::new(), client_addresses, directory };
+        let mut cluster =
+            Self { members: Vec::new(), commands: Vec::new(), client_addresses, directory };
         for (id, client_address) in (1..).zip(&cluster.client_addresses) {
             let settings = [id.to_string(), snapshot_every.to_string(), peers.join(",")];
-            let mut command = Command::new(std::env::current_exe()?);
-            command.args(["member", service.name()]).args(settings).arg(client_address);
+            let mut command = Command::new(&contender.program);
+            command.args(["member", contender.service.name()]).args(settings).arg(client_address);
             command.arg(cluster.directory.path().join(format!("member-{id}")));
-            cluster.members.push(Process::spawn_interactive(command));
+            cluster.members.push(Process::spawn_interactive(&mut command));
+            cluster.commands.push(command);
         }
         Ok(cluster)
     }
@@ -57,6 +63,27 @@ impl Cluster {
             std::thread::sleep(Duration::from_millis(20));
         }
         Err("no leader after 30 s".into())
+    }
+
+    /// Kills and starts a member. Returns the time that it needs to open its log.
+    pub fn restart(&mut self, member: usize) -> Result<Duration> {
+        self.members[member].kill();
+        let begun = Instant::now();
+        self.members[member] = Process::spawn_interactive(&mut self.commands[member]);
+        ask(&mut self.members[member])?;
+        Ok(begun.elapsed())
+    }
+
+    /// Returns the time until a member has applied the entry `index`.
+    pub fn wait_until_applied(&mut self, member: usize, index: u64) -> Result<Duration> {
+        let begun = Instant::now();
+        while ask(&mut self.members[member])?.applied < index {
+            if begun.elapsed() > Duration::from_secs(30) {
+                return Err("a restarted member has not caught up in 30 s".into());
+            }
+            std::thread::sleep(Duration::from_millis(1));
+        }
+        Ok(begun.elapsed())
     }
 
     pub fn statuses(&mut self) -> Result<Vec<Status>> {
@@ -84,8 +111,8 @@ impl Cluster {
 
 fn ask(member: &mut Process) -> Result<Status> {
     match member.ask("").split_whitespace().map(str::parse).collect::<Result<Vec<_>, _>>()?[..] {
-        [term, leader, snapshot_index, state_bytes] => {
-            Ok(Status { term, leader, snapshot_index, state_bytes })
+        [term, leader, snapshot_index, state_bytes, applied] => {
+            Ok(Status { term, leader, snapshot_index, state_bytes, applied })
         }
         _ => Err("the status of a member is incomplete".into()),
     }
@@ -130,6 +157,7 @@ async fn report_driftless<M: StateMachine>(member: Running<M>) -> Result<()> {
             leader: status.leader.map_or(0, |leader| leader.0),
             snapshot_index: status.snapshot.map_or(0, |snapshot| snapshot.index.0),
             state_bytes: state_bytes.map_or(0, |(.., bytes)| *bytes as u64),
+            applied: status.applied_index.0,
         }
     });
     Ok(member.wait().await?)
@@ -145,6 +173,7 @@ async fn report_openraft(member: on_openraft::Raft) -> Result<()> {
             leader: metrics.current_leader.unwrap_or(0),
             snapshot_index: metrics.snapshot.map_or(0, |snapshot| snapshot.index),
             state_bytes: 0,
+            applied: metrics.last_applied.map_or(0, |applied| applied.index),
         }
     });
     std::future::pending().await
@@ -153,8 +182,8 @@ async fn report_openraft(member: on_openraft::Raft) -> Result<()> {
 fn report(status: impl Fn() -> Status + Send + 'static) {
     let reporter = std::thread::spawn(move || {
         for _ in std::io::stdin().lines() {
-            let Status { term, leader, snapshot_index, state_bytes } = status();
-            println!("{term} {leader} {snapshot_index} {state_bytes}");
+            let Status { term, leader, snapshot_index, state_bytes, applied } = status();
+            println!("{term} {leader} {snapshot_index} {state_bytes} {applied}");
         }
     });
     std::thread::spawn(move || std::process::exit(reporter.join().is_err().into()));

@@ -67,6 +67,12 @@ impl Load {
         self.run_passes(1024, 1, || Ok(false)).map(drop)
     }
 
+    /// Sends this many commands from one caller.
+    pub fn run_alone(&self, commands: usize) -> Result<()> {
+        let is_done = || Ok(self.shared.answered.load(Relaxed) >= commands as u64);
+        self.run(1, is_done).map(drop)
+    }
+
     /// Runs until `is_done`, which is called ten times a second on another thread than the callers.
     pub fn run(&self, callers: usize, is_done: impl FnMut() -> Result<bool>) -> Result<Measured> {
         self.run_passes(callers, u64::MAX, is_done)

@@ -1,10 +1,11 @@
 //! Compares implementations of one service, a durable map of strings, and prints a Markdown table.
 //! `docs/benchmarks/methods.md` describes the method.
 //!
-//!     service [SECONDS [OBJECTS [DIRECTORY]]]
+//!     service [SECONDS [OBJECTS [DIRECTORY [COLUMNS]]]]
 //!
 //! `SECONDS` (3) is the length of each run that measures throughput. `OBJECTS` (1000000) is the size
 //! of the state for the longest wait. The data is kept in `DIRECTORY`, by default beside this program.
+//! `COLUMNS` lists the implementations. In `typed,typed@PROGRAM`, the second column has the members of another build.
 
 #![forbid(unsafe_code)]
 
@@ -39,6 +40,8 @@ const NO_SNAPSHOTS: u64 = u64::MAX;
 const COMPARE_EVERY: Duration = Duration::from_secs(20);
 /// The size of a key and its value in the encoding of a typed state.
 const OBJECT_BYTES: u64 = 51;
+/// One caller writes this many commands, which a restarted follower then replays.
+const REPLAYED: usize = 20_000;
 
 /// The settings of a member of any implementation.
 struct Settings {
@@ -108,6 +111,25 @@ struct Comparison {
     length: Duration,
     objects: usize,
     directory: PathBuf,
+    contenders: Vec<Contender>,
+}
+
+/// An implementation, and the build of this program that runs its members.
+struct Contender {
+    title: String,
+    service: Implementation,
+    program: PathBuf,
+}
+
+impl Contender {
+    fn parse(title: &str) -> Option<Self> {
+        let (name, program) = match title.split_once('@') {
+            Some((name, program)) => (name, program.into()),
+            None => (title, std::env::current_exe().ok()?),
+        };
+        let service = Implementation::ALL.into_iter().find(|service| service.name() == name)?;
+        Some(Self { title: title.into(), service, program })
+    }
 }
 
 /// The results of one implementation.
@@ -120,6 +142,9 @@ struct Column {
     busiest_ns: [Vec<u64>; CALLERS.len()],
     snapshot_wait_ms: Vec<u64>,
     comparison_wait_ms: Vec<u64>,
+    restart_ms: Vec<u64>,
+    /// In commands per second.
+    replay_rates: Vec<u64>,
     peak_mib: Vec<u64>,
     settled_mib: Vec<u64>,
     /// The terms that began under load.
@@ -132,21 +157,23 @@ fn main() -> Result<()> {
         return cluster::run_member(&arguments[1..]);
     }
     let comparison = Comparison::parse(&arguments)
-        .ok_or("usage: service [SECONDS [OBJECTS (at least 1024) [DIRECTORY]]]")?;
-    let mut columns = Implementation::ALL.map(|service| (service, Column::default()));
+        .ok_or("usage: service [SECONDS [OBJECTS (at least 1024) [DIRECTORY [COLUMNS]]]]")?;
+    let mut columns: Vec<_> =
+        comparison.contenders.iter().map(|it| (it, Column::default())).collect();
     // The implementations take turns, because the speed of a machine drifts.
     for round in 1..=ROUNDS {
-        for (service, column) in &mut columns {
-            eprintln!("{}: throughput, round {round} of {ROUNDS}", service.name());
-            comparison.measure_throughput(*service, column)?;
+        for (contender, column) in &mut columns {
+            eprintln!("{}: throughput, round {round} of {ROUNDS}", contender.title);
+            comparison.measure_throughput(contender, column)?;
         }
     }
     for round in 1..=ROUNDS {
-        for (service, column) in &mut columns {
-            eprintln!("{}: longest waits, round {round} of {ROUNDS}", service.name());
-            comparison.measure_snapshots(*service, column)?;
-            if service.is_typed() {
-                comparison.measure_comparisons(*service, column)?;
+        for (contender, column) in &mut columns {
+            eprintln!("{}: longest waits, round {round} of {ROUNDS}", contender.title);
+            comparison.measure_snapshots(contender, column)?;
+            if contender.service.is_typed() {
+                comparison.measure_comparisons(contender, column)?;
+                comparison.measure_replay(contender, column)?;
             }
         }
     }
@@ -162,11 +189,15 @@ impl Comparison {
         let beside_program = std::env::current_exe().ok()?.parent()?.into();
         let directory = arguments.get(2).map_or(beside_program, PathBuf::from);
         let length = Duration::try_from_secs_f64(seconds).ok()?;
-        (objects >= 1024 && arguments.len() <= 3).then_some(Self { length, objects, directory })
+        let all = Implementation::ALL.map(Implementation::name).join(",");
+        let titles = arguments.get(3).unwrap_or(&all).split(',');
+        let contenders = titles.map(Contender::parse).collect::<Option<_>>()?;
+        let is_valid = objects >= 1024 && arguments.len() <= 4;
+        is_valid.then_some(Self { length, objects, directory, contenders })
     }
 
-    fn measure_throughput(&self, service: Implementation, column: &mut Column) -> Result<()> {
-        column.elections += self.with_cluster(service, FEW_OBJECTS, true, |cluster, load| {
+    fn measure_throughput(&self, contender: &Contender, column: &mut Column) -> Result<()> {
+        column.elections += self.with_cluster(contender, FEW_OBJECTS, true, |cluster, load| {
             for (index, callers) in CALLERS.into_iter().enumerate() {
                 let before = cluster.thread_times();
                 let begun = Instant::now();
@@ -182,8 +213,8 @@ impl Comparison {
         Ok(())
     }
 
-    fn measure_snapshots(&self, service: Implementation, column: &mut Column) -> Result<()> {
-        column.elections += self.with_cluster(service, self.objects, true, |cluster, load| {
+    fn measure_snapshots(&self, contender: &Contender, column: &mut Column) -> Result<()> {
+        column.elections += self.with_cluster(contender, self.objects, true, |cluster, load| {
             let begun = Instant::now();
             // For each member, the snapshot from before this run and those since.
             let mut seen = vec![BTreeSet::new(); 3];
@@ -207,19 +238,34 @@ impl Comparison {
         Ok(())
     }
 
-    fn measure_comparisons(&self, service: Implementation, column: &mut Column) -> Result<()> {
-        column.elections += self.with_cluster(service, self.objects, false, |cluster, load| {
-            let (begun, full) = (Instant::now(), self.objects as u64 * OBJECT_BYTES);
-            // A member learns the size of its state from a comparison. Its commands then continue.
-            let mut has_compared = false;
-            let measured = load.run(64, || {
-                if begun.elapsed() > Duration::from_secs(120) {
-                    return Err("no comparison in two minutes".into());
-                }
-                let all_have = cluster.statuses()?.iter().all(|it| it.state_bytes >= full);
-                Ok(std::mem::replace(&mut has_compared, all_have))
+    fn measure_comparisons(&self, contender: &Contender, column: &mut Column) -> Result<()> {
+        column.elections +=
+            self.with_cluster(contender, self.objects, false, |cluster, load| {
+                let (begun, full) = (Instant::now(), self.objects as u64 * OBJECT_BYTES);
+                // A member learns the size of its state from a comparison. Its commands then continue.
+                let mut has_compared = false;
+                let measured = load.run(64, || {
+                    if begun.elapsed() > Duration::from_secs(120) {
+                        return Err("no comparison in two minutes".into());
+                    }
+                    let all_have = cluster.statuses()?.iter().all(|it| it.state_bytes >= full);
+                    Ok(std::mem::replace(&mut has_compared, all_have))
+                })?;
+                column.comparison_wait_ms.push(measured.wait_max.as_millis() as u64);
+                Ok(())
             })?;
-            column.comparison_wait_ms.push(measured.wait_max.as_millis() as u64);
+        Ok(())
+    }
+
+    fn measure_replay(&self, contender: &Contender, column: &mut Column) -> Result<()> {
+        column.elections += self.with_cluster(contender, 1024, false, |cluster, load| {
+            load.run_alone(REPLAYED)?;
+            let statuses = cluster.statuses()?;
+            let follower = statuses[0].leader as usize % statuses.len();
+            let opening = cluster.restart(follower)?;
+            let replay = cluster.wait_until_applied(follower, statuses[follower].applied)?;
+            column.restart_ms.push((opening + replay).as_millis() as u64);
+            column.replay_rates.push((REPLAYED as f64 / replay.as_secs_f64()) as u64);
             Ok(())
         })?;
         Ok(())
@@ -228,13 +274,14 @@ impl Comparison {
     /// Runs `measure` on a new cluster with this many objects. Returns the number of new terms.
     fn with_cluster(
         &self,
-        service: Implementation,
+        contender: &Contender,
         objects: usize,
         takes_snapshots: bool,
         measure: impl FnOnce(&mut Cluster, &Load) -> Result<()>,
     ) -> Result<u64> {
         let every = if takes_snapshots { self.objects as u64 / 10 } else { NO_SNAPSHOTS };
-        let mut cluster = Cluster::start(service, &self.directory, every)?;
+        let service = contender.service;
+        let mut cluster = Cluster::start(contender, &self.directory, every)?;
         let load = Load::connect(service, cluster.wait_for_leader()?, objects)?;
         let term = cluster.term()?;
         load.fill()?;
@@ -248,15 +295,15 @@ impl Comparison {
     }
 }
 
-fn print_table(columns: &[(Implementation, Column)], objects: usize) {
-    let row = |title: &str, cell: &dyn Fn(Implementation, &Column) -> String| {
+fn print_table(columns: &[(&Contender, Column)], objects: usize) {
+    let row = |title: &str, cell: &dyn Fn(&Contender, &Column) -> String| {
         let cells: Vec<_> =
-            columns.iter().map(|(service, column)| cell(*service, column)).collect();
+            columns.iter().map(|(contender, column)| cell(contender, column)).collect();
         println!("| {title} | {} |", cells.join(" | "));
     };
-    row("", &|service, _| service.name().into());
+    row("", &|contender, _| contender.title.clone());
     println!("|---|{}", "---|".repeat(columns.len()));
-    row("lines of code", &|service, _| service.lines_of_code().to_string());
+    row("lines of code", &|it, _| it.service.lines_of_code().to_string());
     for (index, callers) in CALLERS.into_iter().enumerate() {
         let noun = if callers == 1 { "caller" } else { "callers" };
         let title = format!("commands per second, {} {noun}", grouped(callers));
@@ -267,6 +314,9 @@ fn print_table(columns: &[(Implementation, Column)], objects: usize) {
     let title = format!("longest wait in ms, snapshots of {} objects", grouped(objects));
     row(&title, &|_, column| spread(&column.snapshot_wait_ms));
     row("longest wait in ms, comparisons of them", &|_, it| spread(&it.comparison_wait_ms));
+    let title = format!("ms for a restart after {} commands of 1 caller", grouped(REPLAYED));
+    row(&title, &|_, column| spread(&column.restart_ms));
+    row("commands per second in its replay", &|_, it| spread(&it.replay_rates));
     row("MiB of a member between these snapshots", &|_, column| spread(&column.settled_mib));
     row("MiB of a member at its peak", &|_, column| spread(&column.peak_mib));
     row("elections under load", &|_, column| column.elections.to_string());
