@@ -80,7 +80,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
 }
 
-/// Runs one client after the other. Each has a session, a connection and a topic of its own.
+/// Runs one client at a time. Each has a session, a connection and a topic of its own.
 async fn run_clients(addresses: String, place: usize) {
     for number in 0_u64.. {
         let guest = format!("{:010}/{place}/{number:06}", std::process::id());

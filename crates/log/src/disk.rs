@@ -45,8 +45,8 @@ pub trait DiskFile: Send + 'static {
     }
     /// Truncates or extends the file.
     fn set_len(&mut self, len: u64) -> io::Result<()>;
-    /// A hint for the content from `offset` on: what is synced can leave the cache, and the disk can begin to
-    /// write the rest. It makes nothing durable.
+    /// A hint for the content from `offset` on: synced pages can leave the cache, and the disk can begin to
+    /// write the other pages. It makes nothing durable.
     ///
     /// Call it before synced content is overwritten in small parts. Linux caches what was read or written in large
     /// parts as folios of up to 2 MiB. It then counts a whole folio in `/proc/PID/io` for each page that is written.

@@ -222,7 +222,7 @@ pub trait StateMachine: Send + 'static {
 
     /// The next batch has these ticks after its first entry, each with the number of commands before it. A batch
     /// that ends early must not apply the ticks after its last applied command. For a failure in one of these ticks,
-    /// [`Failure::command`] counts on after the last command of the batch.
+    /// [`Failure::command`] is the number of commands plus the index of the tick.
     #[doc(hidden)]
     fn use_later_ticks(&mut self, ticks: Vec<(usize, Tick)>) {
         let _ = ticks;

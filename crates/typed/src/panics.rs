@@ -38,7 +38,7 @@ pub(crate) fn applying(command: Option<usize>) {
     }
 }
 
-/// With `panic = "abort"`: the command of its batch that this thread applies. `None`: a timer.
+/// With `panic = "abort"`: the command of its batch that this thread applies, as `Failure::command` counts it.
 pub fn current_command() -> Option<usize> {
     COMMAND.get()
 }

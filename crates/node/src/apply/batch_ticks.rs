@@ -1,7 +1,7 @@
 //! The ticks in the batch that is being applied (ADR 9).
 //!
 //! The log of a single caller has a tick before each command. If each tick began a batch, a member that catches up
-//! would spend most of its time in changes of thread. So a batch continues beyond a tick if the state machine allows it.
+//! would spend most of its time in context switches. So a batch continues beyond a tick if the state machine allows it.
 
 use driftless_machine::Tick;
 use driftless_raft::Index;

@@ -324,7 +324,7 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
         let mut entries = entries.into_iter().fuse();
         let length = entries.size_hint().0;
         let mut compound = self.begin(Container::Map, length, "")?;
-        if !prefetch::is_worthwhile::<K, V>(length) {
+        if !prefetch::is_worthwhile::<I, K, V>(length) {
             entries.try_for_each(|entry| compound.entry(entry))?;
             return compound.finish();
         }

@@ -1,7 +1,7 @@
 //! Loads the texts of the next entries of a large map into the processor's cache.
 //!
 //! Each `String` of a large state is a cache miss. An encoder does so much work between two of them that the processor
-//! waits for one miss after the other. A loop that only reads the texts lets their misses overlap.
+//! waits for one miss at a time. A loop that only reads the texts lets their misses overlap.
 
 use serde::ser::{self, Impossible, Serialize};
 use std::any::type_name;
@@ -14,10 +14,12 @@ const ENTRIES_AT_ONCE: usize = 32;
 /// A smaller map is likely to be in the cache.
 const FROM_ENTRIES: usize = 1_024;
 
-/// Whether a map gains from [`take_next`]. Entries that own memory or hold a lock are never taken early.
+/// Whether the map `M` gains from [`take_next`]. It must be a borrowed collection that lends its entries: any other
+/// iterator may change or lock something for each entry.
 #[inline]
-pub(super) fn is_worthwhile<K, V>(entries: usize) -> bool {
-    entries >= FROM_ENTRIES && !needs_drop::<(K, V)>() && (is_text::<K>() || is_text::<V>())
+pub(super) fn is_worthwhile<M, K, V>(entries: usize) -> bool {
+    let is_borrowed = || type_name::<M>().starts_with('&') && !needs_drop::<(K, V)>();
+    entries >= FROM_ENTRIES && (is_text::<K>() || is_text::<V>()) && is_borrowed()
 }
 
 /// Appends the next entries to `next`, and reads their texts. Returns false at the end of the map.

@@ -414,6 +414,18 @@ impl Serialize for Counted {
     }
 }
 
+/// Gives each key its length as a value, from a cell that all entries share.
+struct Lengths<'a>(&'a BTreeMap<String, String>);
+
+impl Serialize for Lengths<'_> {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        let length = Cell::new(0);
+        out.collect_map(
+            self.0.keys().inspect(|key| length.set(key.len())).map(|key| (key, &length)),
+        )
+    }
+}
+
 #[test]
 fn reading_ahead_in_a_large_map_changes_nothing() {
     let text = |number: usize| "é".repeat(number % 3) + &number.to_string()[..number % 2];
@@ -421,6 +433,7 @@ fn reading_ahead_in_a_large_map_changes_nothing() {
         let texts: BTreeMap<_, _> = (0..length).map(|it| (it.to_string(), text(it))).collect();
         assert_eq!(encoded(&texts), encoded_by_rmp(&texts));
         assert_eq!(fingerprint(&texts), fingerprint(&EntryByEntry(&texts)));
+        assert_eq!(encoded(&Lengths(&texts)), encoded_by_rmp(&Lengths(&texts)));
 
         let counted: BTreeMap<_, _> =
             texts.into_keys().map(|it| (it, Counted::default())).collect();
