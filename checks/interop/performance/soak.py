@@ -18,7 +18,6 @@ from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
-from statistics import median
 
 import control_plane
 from cluster import CALL_ERRORS, Cluster, Server, wait_for
@@ -28,7 +27,7 @@ ROUND_SECONDS, SUSPENSION_SECONDS = 20, 3
 KEYS, NODES, LEASES, WATCHES = 10_000, 500, 20, 20
 # The third member restarts after so many rounds. The other two are measured, and never restart.
 RESTART_ROUNDS, MEASURED = 10, (0, 1)
-# The run is reported in so many periods. Sessions last an hour, so only the second half is judged.
+# The run is reported in so many periods. Sessions last an hour, so only the last quarter is judged.
 PERIODS, GROWTH_MAX = 8, 1.1
 
 # The figures of a member, by the names of their rows.
@@ -137,13 +136,13 @@ def soak(cluster: Cluster, typed: TypedCluster, minutes: float) -> list[list[Sam
 
 
 def report(periods: list[list[Sample]], minutes: float) -> list[str]:
-    """Prints the largest figures of each period. Returns those that still grow in the second half of the run."""
+    """Prints the largest figures of each period. Returns those that still grow in the last quarter of the run."""
     print(head(["figure", *(f"{minutes * (period + 1) / PERIODS:g} min" for period in range(PERIODS))]))
     growing = []
     for name in periods[0][0]:
         largest = [max(sample[name] for sample in period) for period in periods]
         print(row([name, *map(cell, largest)]))
-        if median(largest[PERIODS * 3 // 4 :]) > GROWTH_MAX * max(largest[: PERIODS * 3 // 4]):
+        if max(largest[PERIODS * 3 // 4 :]) > GROWTH_MAX * max(largest[: PERIODS * 3 // 4]):
             growing.append(name)
     return growing
 

@@ -67,10 +67,10 @@ impl Load {
         self.run_passes(1024, 1, || Ok(false)).map(drop)
     }
 
-    /// Sends this many commands from one caller.
-    pub fn run_alone(&self, commands: usize) -> Result<()> {
+    /// Sends this many commands or a few more from one caller. Returns their number.
+    pub fn run_alone(&self, commands: usize) -> Result<u64> {
         let is_done = || Ok(self.shared.answered.load(Relaxed) >= commands as u64);
-        self.run(1, is_done).map(drop)
+        Ok(self.run(1, is_done)?.commands)
     }
 
     /// Runs until `is_done`, which is called ten times a second on another thread than the callers.

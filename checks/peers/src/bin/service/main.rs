@@ -258,14 +258,15 @@ impl Comparison {
     }
 
     fn measure_replay(&self, contender: &Contender, column: &mut Column) -> Result<()> {
-        column.elections += self.with_cluster(contender, 1024, false, |cluster, load| {
-            load.run_alone(REPLAYED)?;
+        let objects = 1024;
+        column.elections += self.with_cluster(contender, objects, false, |cluster, load| {
+            let commands = objects as u64 + load.run_alone(REPLAYED)?;
             let statuses = cluster.statuses()?;
             let follower = statuses[0].leader as usize % statuses.len();
             let opening = cluster.restart(follower)?;
             let replay = cluster.wait_until_applied(follower, statuses[follower].applied)?;
             column.restart_ms.push((opening + replay).as_millis() as u64);
-            column.replay_rates.push((REPLAYED as f64 / replay.as_secs_f64()) as u64);
+            column.replay_rates.push((commands as f64 / replay.as_secs_f64()) as u64);
             Ok(())
         })?;
         Ok(())
