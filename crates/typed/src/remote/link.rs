@@ -15,7 +15,8 @@ use driftless_node::raft::Time;
 use slab::Slab;
 use std::time::Duration;
 
-/// How long a member may wait for the cluster. It doubles whenever a member is left after that time.
+/// How long a member may wait for the cluster. It doubles whenever a member is left after that time, until a
+/// request succeeds or the leader changes.
 const WAIT_US: u64 = 1_500_000;
 /// A member that serves nothing for this much longer is considered hung or cut off.
 const GRACE_US: u64 = 500_000;
@@ -46,6 +47,8 @@ pub(super) struct Link {
     paused_until: Time,
     dialled_at: Option<Time>,
     wait_us: u64,
+    /// The leader under which `wait_us` has grown.
+    leader: Option<u64>,
     /// Whether it is the link of a hosted group. It is then closed while idle, because it may be one of thousands.
     pub(super) is_of_group: bool,
 }
@@ -101,6 +104,7 @@ impl Link {
             paused_until: Time(0),
             dialled_at: None,
             wait_us: WAIT_US,
+            leader: None,
             is_of_group: false,
         }
     }
@@ -286,6 +290,10 @@ impl Link {
             self.route.redirect(&welcome);
             return Err(unavailable("it does not serve the group", false));
         } else if self.route.accepts(&welcome) {
+            // The failures under other leaders do not show that this one is slow, and it may fail too.
+            if welcome.leader.is_some() && welcome.leader != self.leader {
+                (self.leader, self.wait_us) = (welcome.leader, WAIT_US);
+            }
             it.welcome = Some(welcome);
         } else {
             self.connection = None;
@@ -365,6 +373,23 @@ mod tests {
             link.received(Time(WAIT_US), &answer[..arrived_bytes], &mut outcomes);
             assert_eq!(link.deadline(false) > expires_at, gets_more_time);
         }
+    }
+
+    /// A slow leader must get enough time in the end. But after an outage, a new leader whose disk then hangs must not
+    /// hold the client for as long.
+    #[test]
+    fn the_wait_grows_only_while_the_leader_stays_the_same() {
+        let (mut link, mut outcomes) = (Link::new(1, vec!["balancer".into()]), Vec::new());
+        let mut now = Time(0);
+        let waits = [1, 1, 1, 2, 2].map(|leader| {
+            link.advance(now, true, &mut outcomes);
+            let welcome = Welcome { member: leader, leader: Some(leader), ..Welcome::default() };
+            link.received(now, &wire::welcome_frame(&welcome), &mut outcomes);
+            link.send(now, 0, Request::Position, Time(u64::MAX));
+            let sent_at = std::mem::replace(&mut now, link.deadline(false).expect("it waits"));
+            (now.since(sent_at) - GRACE_US) / WAIT_US
+        });
+        assert_eq!(waits, [1, 2, 4, 1, 2]);
     }
 
     /// Otherwise slow probes would occupy a member's places for requests all the time.
