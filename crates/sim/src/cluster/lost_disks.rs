@@ -9,7 +9,7 @@ use crate::observer::EventKind;
 use crate::plan::Sabotage;
 use crate::report::Situation;
 use driftless_node::StartMode;
-use driftless_node::raft::NodeId;
+use driftless_node::raft::{Membership, NodeId};
 
 impl Cluster<'_> {
     /// Number of members whose disk was lost or damaged and that have not recovered their role
@@ -17,9 +17,7 @@ impl Cluster<'_> {
     pub(crate) fn lost_disk_count(&self) -> usize {
         let membership = self.invariants.membership(&self.initial);
         let is_whole = |member: &SimMember, lost: Lost| {
-            // An old copy of a re-admitted disk has the same incarnation.
-            let is_back = member.incarnation != lost.incarnation
-                && membership.readmitted.get(&member.id) == Some(&member.incarnation);
+            let is_back = is_readmitted(member, lost, &membership);
             let (id, voters) = (&member.id, &membership.voters);
             // The member votes only after this membership is on its disk.
             let knows =
@@ -32,6 +30,12 @@ impl Cluster<'_> {
             !member.is_removed && (is_unrecovered || member.damage != DiskDamage::None)
         };
         self.members.values().filter(is_lost).count()
+    }
+
+    /// Whether `id` has lost a disk, and was not re-admitted with another one since then.
+    pub(crate) fn awaits_readmission(&self, id: NodeId) -> bool {
+        let (member, membership) = (&self.members[&id], self.invariants.membership(&self.initial));
+        member.lost.is_some_and(|lost| !is_readmitted(member, lost, &membership))
     }
 
     /// Marks `id` as a member that lost durable state.
@@ -120,4 +124,10 @@ impl Cluster<'_> {
             member.known_by.remove(&id);
         }
     }
+}
+
+fn is_readmitted(member: &SimMember, lost: Lost, membership: &Membership) -> bool {
+    // An old copy of a re-admitted disk has the same incarnation.
+    member.incarnation != lost.incarnation
+        && membership.readmitted.get(&member.id) == Some(&member.incarnation)
 }

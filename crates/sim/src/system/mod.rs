@@ -216,7 +216,7 @@ impl System<'_> {
             Action::StatusChanged => cluster.log_status(replica),
             Action::Report(report) => {
                 // A disk from before a recovery has the former bootstrap ID, so no refusal stops it.
-                let has_lost_disk = cluster.members[&replica.process.member].lost.is_some();
+                let has_lost_disk = cluster.awaits_readmission(replica.process.member);
                 if has_lost_disk && matches!(report, Report::FoundedSeparately { .. }) {
                     cluster.after(OPERATOR_REACTS_US, FaultEnd::ReplaceOldDisk(replica.process));
                 }

@@ -2,9 +2,9 @@
 
 use crate::support::Clients;
 use driftless_sim::internal::{fault_count, on_hosts, world_of_groups};
-use driftless_sim::plan::{Impairment, ImpairmentKind, Sabotage};
+use driftless_sim::plan::{Fault, Impairment, ImpairmentKind, PlannedFault, Sabotage, Target};
 use driftless_sim::shrink::shrink_scenario;
-use driftless_sim::{Distance, PacketLoss, Plan, Scenario, Situation, World};
+use driftless_sim::{Distance, PacketLoss, Plan, RunReport, Scenario, Situation, World};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
@@ -138,4 +138,26 @@ fn shrinking_keeps_the_impairment_that_a_failure_needs_and_removes_all_other_fau
     let smallest = scenario.with_faults(&shrunk.faults);
     assert_eq!(fault_count(&smallest), 1, "{smallest:?}");
     assert!(matches!(smallest.impairments[0].kind, ImpairmentKind::FailedMachine { .. }));
+}
+
+/// A member from before the recovery calls the survivor, which reports a second cluster. The operator must not take
+/// that report for the sign of an old disk, although the survivor has once lost its disk.
+#[test]
+fn the_operator_keeps_the_disk_of_a_survivor_that_was_once_re_admitted() {
+    let mut report = RunReport::default();
+    let scenarios = (0..).filter(|seed| seed % 16 != 15).map(Scenario::draw);
+    for (pick, mut scenario) in (0..20).zip(scenarios.filter(|it| it.plan.members == 3)) {
+        // The end of the faults starts the former member at once, before the survivor has applied its removal.
+        let wipe = Fault::WipeDisk { target: Target::Member(3), is_replacement: true };
+        let faults = [(1_000_000, wipe), (8_900_000, Fault::LoseQuorum { pick })];
+        scenario.plan.faults = faults.map(|(at_us, fault)| PlannedFault { at_us, fault }).into();
+        scenario.plan.active_us = 9_000_000;
+        scenario.impairments.clear();
+
+        let outcome = World::of_scenario(scenario, Clients::default()).run();
+        assert_eq!(outcome.failure, None, "plan {pick}");
+        assert!(outcome.report.of(Situation::Replaced) <= 1, "plan {pick}");
+        report.add(&outcome.report);
+    }
+    assert!(report.of(Situation::QuorumLost) >= 10, "{report}");
 }
