@@ -1,8 +1,8 @@
 //! The client ports of the typed members of one group. A single member opens its port when it starts. A host
 //! has a port only while clients have streams to the group.
 //!
-//! In some runs, the ports have a small budget, and some clients are greedy: their queries run long and have
-//! large answers. They read slowly, or freeze and keep their connections open for ever.
+//! In some runs without the default options, the ports have a small budget, and some clients are greedy: their queries
+//! run long and have large answers. They read slowly, or freeze and keep their connections open for ever.
 
 use crate::clients::pipes::carry;
 use crate::clients::streams::Streams;
@@ -206,8 +206,10 @@ impl<'a> Ports<'a> {
         app: Box<dyn RemoteApp + 'a>,
         mut random: Random,
         limits: Limits,
+        has_default_options: bool,
     ) -> Self {
-        let (has_greedy_clients, has_large_replies) = (random.chance(1, 3), false);
+        // One frozen client fills half of the small budget, and then delays all queries for 30 s.
+        let has_greedy_clients = random.chance(1, 3) && !has_default_options;
         Self {
             group,
             generations: BTreeMap::new(),
@@ -215,7 +217,7 @@ impl<'a> Ports<'a> {
             random,
             limits,
             has_greedy_clients,
-            has_large_replies,
+            has_large_replies: false,
             open: BTreeMap::new(),
         }
     }

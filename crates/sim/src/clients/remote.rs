@@ -159,7 +159,7 @@ impl<'a> RemoteClients<'a> {
         let are_sessions_too_short =
             limits.session_timeout.as_secs() == 1 && cluster.distance.latency_spread_us > 0;
         let are_sessions_too_few = limits.sessions_max == 4;
-        let ports = Ports::new(group, app, random, limits);
+        let ports = Ports::new(group, app, random, limits, cluster.has_default_options);
         Self {
             ports,
             clients,
