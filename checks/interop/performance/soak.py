@@ -28,7 +28,7 @@ KEYS, NODES, LEASES, WATCHES = 10_000, 500, 20, 20
 # The third member restarts after so many rounds. The other two are measured, and never restart.
 RESTART_ROUNDS, MEASURED = 10, (0, 1)
 # The run is reported in so many periods. Sessions last an hour, so only the last quarter is judged.
-PERIODS, GROWTH_MAX = 8, 1.1
+PERIODS, GROWTH_MAX = 8, 1.05
 
 # The figures of a member, by the names of their rows.
 Sample = dict[str, float]
