@@ -25,6 +25,13 @@ pub fn peer_frame(input: &[u8]) {
     frame[4..8].copy_from_slice(&checksum.to_le_bytes());
     let frame = Bytes::from(frame);
     let _ = driftless_codec::internal::HostFrame::decode(&frame);
+    // This reply is encoded in a format that no member accepts, so that the first release reports it.
+    if let Ok((_, PeerFrame::HelloReply(reply))) = PeerFrame::decode(&frame)
+        && reply.is_too_old
+        && reply.machine_version.is_none()
+    {
+        return;
+    }
     if let Ok((group, message)) = PeerMessage::decode(frame.clone()) {
         let encoded: Bytes = message.encode(group).concat().into();
         assert_eq!(PeerMessage::decode(encoded), Ok((group, message)));
