@@ -13,8 +13,9 @@ use std::time::Duration;
 
 const SEATS: u64 = 10_000;
 const CLIENTS_AT_ONCE: usize = 4;
-const BOOKINGS_OF_A_CLIENT: usize = 20;
-const BOOKING_INTERVAL: Duration = Duration::from_millis(25);
+const BOOKINGS_OF_A_CLIENT: usize = 50;
+/// At this rate, two hours have several snapshots, and the caches are full after the first hour.
+const BOOKING_INTERVAL: Duration = Duration::from_millis(8);
 const BOOKING_LIFE: Duration = Duration::from_millis(200);
 
 static FINISHED_CLIENTS: AtomicU64 = AtomicU64::new(0);

@@ -301,6 +301,11 @@ impl Group {
         while self.entry_ranges.front().is_some_and(|range| range.last <= through) {
             self.entry_ranges.pop_front();
         }
+        // A ring buffer touches all of its capacity in the end, so it would grow for long after the first snapshot.
+        if self.entry_ranges.len() < self.entry_ranges.capacity() / 4 {
+            self.entry_ranges.shrink_to(2 * self.entry_ranges.len());
+        }
+
         let first = self.first();
         let gone = self.runs.partition_point(|run| run.last < first);
         self.runs.drain(..gone);
@@ -356,5 +361,31 @@ impl Group {
     /// The base of a new group.
     pub(crate) fn genesis(membership: &Membership) -> SnapshotMeta {
         SnapshotMeta { last: Position::ZERO, membership: membership.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use driftless_raft::Term;
+
+    #[test]
+    fn released_records_give_their_memory_back() {
+        let (mut group, term) = (Group::default(), Term(1));
+        for index in (1..=10_000).map(Index) {
+            let meta = |last| SnapshotMeta { last, membership: Membership::default() };
+            assert!(group.apply(RecordContent {
+                truncate_from: None,
+                snapshot: (index.0 == 9_999).then(|| meta(Position { term, index: Index(9_990) })),
+                runs: [TermRange { term, first: index, last: index }].into_iter(),
+                memberships: Vec::new(),
+                hard_state: HardState::default(),
+                place: Place { segment: 1, offset: index.0, head_len: 1, body_len: 0 },
+            }));
+        }
+
+        group.release(Index(9_900));
+        assert_eq!((group.first(), group.last()), (Index(9_901), Index(10_000)));
+        assert!(group.entry_ranges.capacity() <= 200);
     }
 }
