@@ -222,6 +222,7 @@ mod tests {
         builder.add_version(&version(5, b"a", 7)).unwrap();
         builder.add_version(&version(6, b"b", 8)).unwrap();
         let mut store = builder.finish(1000, 1000);
+        assert!(store.snapshot_bytes() > 2 * "value".len() as u64, "before the first command");
         let reader = store.reader();
         assert_eq!((reader.revision(), reader.compact_revision()), (1000, 1000));
         let range = RangeRequest { key: "a".into(), range_end: "\0".into(), ..Default::default() };

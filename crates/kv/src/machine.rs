@@ -76,8 +76,9 @@ impl Store {
     }
 
     pub(crate) fn from_state(state: StoreState) -> Self {
+        let record_bytes = AtomicU64::new(state.versioned.arena.bytes().1 as u64);
         let shared = Arc::new(Shared::new(state, SEGMENT_BYTES));
-        Self { shared, batch_timer: None, record_bytes: AtomicU64::new(0) }
+        Self { shared, batch_timer: None, record_bytes }
     }
 
     /// Calls `hook` after each batch, with its duration by `clock` and the number of its commands.
