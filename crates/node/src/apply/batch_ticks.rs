@@ -62,3 +62,43 @@ impl BatchTicks {
         self.later.iter().map(|later| later.entry)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::apply::Applier;
+    use crate::apply::applied_members::AppliedMembers;
+    use crate::apply::sessions::Sessions;
+    use crate::envelope::{Envelope, SessionId};
+    use crate::timekeeper::Timekeeper;
+    use bytes::BytesMut;
+    use driftless_codec::{Entry, EntryKind};
+    use driftless_raft::{Index, Moment, Position, Term, Time};
+
+    /// The length of the first batch of a log that has a tick before each command. Command `n` is in session `n`.
+    fn first_batch(allows_later: bool, own_session: u64) -> u64 {
+        let entry = |index: u64| {
+            let position = Position { term: Term(1), index: Index(index) };
+            if index % 2 == 1 {
+                let payload = Timekeeper::default().tick(Moment { now: Time(0), random: 0 });
+                return Entry { position, kind: EntryKind::Noop, payload };
+            }
+            let mut payload = BytesMut::new();
+            Envelope::put(SessionId(index / 2), 1, 0, b"command", &mut payload);
+            Entry { position, kind: EntryKind::Command, payload: payload.freeze() }
+        };
+        let log: Vec<Entry> = (1..=1_000).map(entry).collect();
+
+        let mut applier =
+            Applier::new(Position::ZERO, Sessions::default(), AppliedMembers::default());
+        applier.ticks.allows_later = allows_later;
+        applier.prepare(log.iter(), log.len(), Some(SessionId(own_session))).entries
+    }
+
+    #[test]
+    fn a_batch_continues_beyond_ticks_until_it_has_a_command_of_this_member() {
+        let longest = 2 * (1 + super::LATER_TICKS_MAX as u64);
+        assert_eq!(first_batch(true, 400), longest);
+        assert_eq!(first_batch(true, 7), 14);
+        assert_eq!(first_batch(false, 400), 2);
+    }
+}
