@@ -147,7 +147,9 @@ async fn serve_once(
     metrics.count_slow_applies(&mut store, config.slow_apply);
     let evictor =
         config.value_cache_bytes.map(|bytes| Evictor::start(&store, &data_dir.files(), bytes));
-    let _evictor = evictor.transpose().map_err(ServeError::System)?;
+    let evictor = evictor.transpose().map_err(ServeError::System)?;
+    // The copy of the values would compete with the start, for example with the transfer of a migrated state.
+    let postponed_loading = evictor.as_ref().map(Evictor::postpone_loading);
 
     // The takeover keeps its lock on the directory until the node has its own.
     let peer_pages = PeerPages::new(identity.cluster_id, &data_dir);
@@ -179,7 +181,11 @@ async fn serve_once(
     let listeners = ports.serve(&config, &services, &client_threads);
     let (serves, serving) = oneshot::channel();
     let first_duties = runtime.spawn(first_duties.run(services.clone(), serves));
-    let starting = tokio::spawn(report_readiness(node.handle(), supervisor.clone(), serving));
+    let readiness = report_readiness(node.handle(), supervisor.clone(), serving);
+    let starting = tokio::spawn(async move {
+        readiness.await;
+        drop(postponed_loading);
+    });
     let leader_log = runtime.spawn(log_leader_changes(services.clone()));
     let background = background::spawn(&services, &config, &tls, runtime);
 

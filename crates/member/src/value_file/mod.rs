@@ -57,6 +57,22 @@ impl Evictor {
         store.evict_values_to(file.clone(), cache_bytes);
         Ok(Self(file))
     }
+
+    /// Leaves the values of a restored snapshot in its file until the result is dropped.
+    pub fn postpone_loading(&self) -> PostponedLoading {
+        self.0.is_loading_postponed.store(true, Relaxed);
+        PostponedLoading(Arc::clone(&self.0))
+    }
+}
+
+/// See [`Evictor::postpone_loading`].
+#[must_use]
+pub struct PostponedLoading(Arc<ValueFile>);
+
+impl Drop for PostponedLoading {
+    fn drop(&mut self) {
+        self.0.is_loading_postponed.store(false, Relaxed);
+    }
 }
 
 impl Drop for Evictor {
@@ -81,6 +97,7 @@ struct ValueFile {
     dirty: Mutex<VecDeque<(Instant, Range<u64>)>>,
     /// When the store asked to load the values of a snapshot, until all are loaded.
     load_requested: Mutex<Option<Instant>>,
+    is_loading_postponed: AtomicBool,
     thread: OnceLock<Thread>,
     has_failed: AtomicBool,
     is_stopped: AtomicBool,
@@ -102,6 +119,7 @@ impl ValueFile {
             space: Mutex::default(),
             dirty: Mutex::default(),
             load_requested: Mutex::default(),
+            is_loading_postponed: AtomicBool::new(false),
             thread: OnceLock::new(),
             has_failed: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
@@ -132,6 +150,9 @@ impl ValueFile {
 
     /// Loads some values of a snapshot, if that is due. Returns whether there may be more.
     fn load_values(&self, reader: &Reader) -> bool {
+        if self.is_loading_postponed.load(Relaxed) {
+            return false;
+        }
         let due = self.load_requested.lock().take_if(|at| at.elapsed() >= LOAD_DELAY);
         let Some(requested) = due.filter(|_| reader.load_values()) else { return false };
         self.load_requested.lock().get_or_insert(requested);

@@ -1,6 +1,7 @@
 //! The file for evicted values, on a real disk.
 
 use super::*;
+use driftless_kv::{StoreBuilder, Version};
 
 #[test]
 fn extents_keep_their_bytes_while_others_are_released() {
@@ -47,4 +48,28 @@ fn damage_is_detected() {
 fn the_file_leaves_space_for_the_log() {
     let directory = tempfile::tempdir().unwrap();
     assert!(ValueFile::new(directory.path(), u64::MAX).write(b"value").is_none());
+}
+
+#[test]
+fn the_values_of_a_snapshot_are_not_loaded_while_that_is_postponed() {
+    let (mut builder, value) = (StoreBuilder::new(), [7; 50_000]);
+    for revision in 2..200_i64 {
+        let (key, value) = (&revision.to_be_bytes()[..], Some(&value[..]));
+        let (sub_revision, create_revision, version, lease) = (0, revision, 1, 0);
+        let put = Version { revision, sub_revision, key, value, create_revision, version, lease };
+        builder.add_version(&put).unwrap();
+    }
+    let (mut frozen, mut snapshot) = (builder.finish(0, 0).snapshot(), Vec::new());
+    frozen.read_chunk(usize::MAX, &mut snapshot).unwrap();
+
+    let (directory, mut store) = (tempfile::tempdir().unwrap(), Store::new());
+    let evictor = Evictor(Arc::new(ValueFile::new(directory.path(), 0)));
+    store.evict_values_to(evictor.0.clone(), usize::MAX);
+    store.restore_file(Box::new(io::Cursor::new(snapshot))).unwrap();
+    *evictor.0.load_requested.lock() = Instant::now().checked_sub(LOAD_DELAY);
+
+    let postponed = evictor.postpone_loading();
+    assert!(!evictor.0.load_values(&store.reader()));
+    drop(postponed);
+    assert!(evictor.0.load_values(&store.reader()));
 }
