@@ -1,6 +1,7 @@
 //! Builds a store from a database of etcd, and from the changes after it.
 
 use crate::database::DatabaseFile;
+use crate::database_values::DatabaseValues;
 use crate::supplement::Supplement;
 use crate::{Backup, BackupError, auth};
 use bytes::Bytes;
@@ -11,6 +12,7 @@ use driftless_member::value_file;
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The size of the values that stay in memory. The others are in a temporary file.
 pub(crate) const RESIDENT_BYTES_MAX: usize = 8 << 20;
@@ -43,35 +45,50 @@ pub(crate) struct Loader {
 impl Loader {
     /// Reads a database. Most values go to a temporary file in `values_directory`.
     pub(crate) fn new(file: &DatabaseFile, values_directory: &Path) -> Result<Self, BackupError> {
-        Self::read(file, values_directory, i64::MAX)
+        Self::read(file, None, values_directory, i64::MAX)
     }
 
     /// Reads a database without a checksum. Its history since the last compaction must be
-    /// complete, which reveals most damage except that of values.
+    /// complete, which reveals most damage except that of values. With `in_place`, its values
+    /// are not copied to the temporary file.
     pub(crate) fn checked(
         file: &DatabaseFile,
+        in_place: Option<DatabaseValues>,
         values_directory: &Path,
     ) -> Result<Self, BackupError> {
-        Self::read(file, values_directory, file.read(Meta::read)?.compact_revision.max(1))
+        let checked_after = file.read(Meta::read)?.compact_revision.max(1);
+        Self::read(file, in_place.map(Arc::new), values_directory, checked_after)
     }
 
     fn read(
         file: &DatabaseFile,
+        in_place: Option<Arc<DatabaseValues>>,
         values_directory: &Path,
         checked_after: i64,
     ) -> Result<Self, BackupError> {
         let invalid = |bucket, what| file.damaged(SchemaError::Invalid { bucket, what });
+        let temporary = value_file::without_thread(values_directory);
+        let storage = in_place.clone().map_or(Arc::clone(&temporary), |values| values);
         let mut builder = StoreBuilder::new();
-        builder.evict_values_to(value_file::without_thread(values_directory), RESIDENT_BYTES_MAX);
+        builder.evict_values_to(storage, RESIDENT_BYTES_MAX);
+
         let mut last = checked_after;
-        file.versions(i64::MAX, |version| match version.revision {
-            revision if revision <= checked_after => builder.add_version(version),
-            revision if revision - 1 > last => Err(BuildError::NotContinuous { revision }),
-            revision => {
-                last = revision;
-                builder.add_change(version)
+        file.versions(i64::MAX, |version, offset| {
+            if let (Some(values), Some(offset), Some(value)) = (&in_place, offset, version.value) {
+                values.push(offset, value.len());
+            }
+            match version.revision {
+                revision if revision <= checked_after => builder.add_version(version),
+                revision if revision - 1 > last => Err(BuildError::NotContinuous { revision }),
+                revision => {
+                    last = revision;
+                    builder.add_change(version)
+                }
             }
         })?;
+        // Later values are not in the database.
+        builder.evict_values_to(temporary, RESIDENT_BYTES_MAX);
+
         let revision = file.read(schema::revision)?;
         if revision >= REVISION_MAX {
             return Err(invalid(schema::META, "the compacted revision"));

@@ -2,18 +2,21 @@
 
 use crate::{BackupError, auth};
 use driftless_etcd_files::bbolt::Database;
+use driftless_etcd_files::internal::versions_with_offsets;
 use driftless_etcd_files::schema::{self, KeyValue, RawAuth, RevisionKey, SchemaError};
 use driftless_etcd_files::snapshot::{Integrity, verify};
 use driftless_kv::auth::AuthTable;
 use driftless_kv::{BuildError, Version};
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 pub(crate) const CLUSTER_VERSION: &str = "clusterVersion";
 
 pub(crate) struct DatabaseFile {
     path: PathBuf,
     database: Database<File>,
+    file: Arc<File>,
 }
 
 impl DatabaseFile {
@@ -36,14 +39,21 @@ impl DatabaseFile {
 
     pub(crate) fn of_file(path: &Path, file: File) -> Result<Self, BackupError> {
         let path = path.to_owned();
+        let again =
+            file.try_clone().map_err(|error| BackupError::Io { path: path.clone(), error })?;
         match Database::open(file) {
-            Ok(database) => Ok(Self { path, database }),
+            Ok(database) => Ok(Self { path, database, file: Arc::new(again) }),
             Err(error) => Err(BackupError::Database { path, error: error.into() }),
         }
     }
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// The open file. A takeover moves it, so its path may lead nowhere.
+    pub(crate) fn file(&self) -> Arc<File> {
+        Arc::clone(&self.file)
     }
 
     /// Reads a part of the database.
@@ -65,21 +75,25 @@ impl DatabaseFile {
         self.read(|database| auth::table(&RawAuth::read(database)?))
     }
 
-    /// Passes the versions up to the revision `last` to `add`, in order.
+    /// Passes the versions up to the revision `last` to `add`, in order. Each comes with the offset of its value
+    /// in the file, unless that value is empty.
     pub(crate) fn versions(
         &self,
         last: i64,
-        mut add: impl FnMut(&Version<'_>) -> Result<(), BuildError>,
+        mut add: impl FnMut(&Version<'_>, Option<u64>) -> Result<(), BuildError>,
     ) -> Result<(), BackupError> {
-        for version in self.read(schema::versions)? {
-            let (key, entry) = version.map_err(|error| self.damaged(error))?;
+        for version in self.read(versions_with_offsets)? {
+            let (key, entry, entry_offset) = version.map_err(|error| self.damaged(error))?;
             if key.main > last {
                 break;
             }
             let version = KeyValue::decode(&entry.value).and_then(|kv| version_of(key, &kv));
             let invalid = SchemaError::Invalid { bucket: schema::KEY, what: "a version" };
             let version = version.ok_or_else(|| self.damaged(invalid))?;
-            add(&version)
+            let offset_of = |value: &[u8]| {
+                entry_offset + (value.as_ptr().addr() - entry.value.as_ptr().addr()) as u64
+            };
+            add(&version, version.value.filter(|value| !value.is_empty()).map(offset_of))
                 .map_err(|error| BackupError::Content { path: self.path.clone(), error })?;
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use crate::build_store::Loader;
 use crate::database::DatabaseFile;
+use crate::database_values::DatabaseValues;
 use crate::replay::replay;
 use crate::replay_members::replay_members;
 use crate::{Backup, BackupError};
@@ -211,7 +212,18 @@ impl EtcdMember {
         values_directory: &Path,
         renews_leases: bool,
     ) -> Result<Backup, BackupError> {
-        let mut loader = Loader::checked(&self.database, values_directory)?;
+        self.replay_log(Loader::checked(&self.database, None, values_directory)?, renews_leases)
+    }
+
+    /// Loads the state for a takeover, in which leases have their whole TTL again. Its values stay in etcd's
+    /// database, so this member must outlive it: until then, the lock keeps etcd from changing them.
+    pub(crate) fn load_in_place(&self, values_directory: &Path) -> Result<Backup, BackupError> {
+        assert!(!self.is_in_use, "etcd is stopped");
+        let values = DatabaseValues::new(self.database.file());
+        self.replay_log(Loader::checked(&self.database, Some(values), values_directory)?, true)
+    }
+
+    fn replay_log(&self, mut loader: Loader, renews_leases: bool) -> Result<Backup, BackupError> {
         if renews_leases {
             loader.leases.values_mut().for_each(|lease| lease.remaining_ttl = 0);
         }

@@ -24,6 +24,11 @@ pub fn log_summary(member: &EtcdMember) -> EtcdLog {
     member.summary()
 }
 
+/// See `EtcdMember::load_in_place`.
+pub fn load_in_place(member: &EtcdMember, values_directory: &Path) -> Result<Backup, BackupError> {
+    member.load_in_place(values_directory)
+}
+
 /// See `continuous::directory::is_own_file`.
 pub fn is_file_of_backup(name: &str) -> bool {
     crate::continuous::directory::is_own_file(name)

@@ -10,7 +10,8 @@
 //! # Code map
 //!
 //! `snapshot_stream.rs` writes the snapshots that `Maintenance.Snapshot` sends. `database.rs` reads a
-//! database, `build_store.rs` builds the store from it, and `replay.rs` applies etcd's log. `auth.rs` converts
+//! database, `build_store.rs` builds the store from it, and `replay.rs` applies etcd's log. During a takeover,
+//! `database_values.rs` leaves the values in the database. `auth.rs` converts
 //! users and roles, and `supplement.rs` has the state for which etcd's format has no place.
 //!
 //! `continuous/` has the files of continuous backups, and `daemon/` records them. `follow/` copies a
@@ -26,6 +27,7 @@ mod copy_error;
 mod create;
 mod daemon;
 mod database;
+mod database_values;
 mod download;
 mod error;
 mod etcd_member;

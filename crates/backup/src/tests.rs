@@ -1,5 +1,8 @@
 //! Users and roles in snapshots and in the write-ahead log.
 
+use crate::build_store::{Loader, RESIDENT_BYTES_MAX};
+use crate::database::DatabaseFile;
+use crate::database_values::DatabaseValues;
 use crate::replay::{Header, replay, request};
 use crate::snapshot_stream::{ClusterData, SnapshotPlan};
 use crate::{Backup, BackupError, LoadOptions, auth};
@@ -12,7 +15,7 @@ use driftless_etcd_files::bbolt::Database;
 use driftless_etcd_files::schema::{self, Lease, RawAuth};
 use driftless_etcd_files::wal::LogEntry;
 use driftless_kv::auth::{Access, AuthCommand, Caller, PasswordHash, Permission, TokenKey};
-use driftless_kv::{Command, PutRequest, RangeRequest, Store, StoreBuilder};
+use driftless_kv::{Command, PutRequest, RangeRequest, Store, StoreBuilder, Version};
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use std::ops::ControlFlow;
@@ -298,4 +301,55 @@ fn a_large_snapshot_is_planned_in_steps_and_its_values_are_not_held_in_memory() 
     let restored = Backup::of_snapshot(file.path(), &LoadOptions::default()).unwrap().reader();
     assert!(restored.resident_value_bytes() < 50 * VALUE_BYTES as u64);
     assert_eq!(restored.hash_all(), store.reader().hash_all());
+}
+
+/// The histories have deletions, empty and large values, and one has a compaction.
+#[test]
+fn values_that_stay_in_the_database_are_those_of_the_original_store() {
+    let bytes_of = |store: &mut Store| {
+        let (mut frozen, mut bytes) = (store.snapshot(), Vec::new());
+        loop {
+            let before = bytes.len();
+            frozen.read_chunk(1 << 20, &mut bytes).unwrap();
+            if bytes.len() == before {
+                return bytes;
+            }
+        }
+    };
+    for seed in 0..2 {
+        let mut random = fastrand::Rng::with_seed(seed);
+        let content: Vec<u8> = std::iter::repeat_with(|| random.u8(..)).take(1 << 18).collect();
+        let (mut builder, mut created) = (StoreBuilder::new(), [(0, 0); 1 << 10]);
+        for revision in 2..2_500 {
+            let number = random.usize(..created.len());
+            let (create_revision, version) = match created[number] {
+                (_, 0) => (revision, 1),
+                _ if random.u8(..) < 30 => (0, 0),
+                (create_revision, version) => (create_revision, version + 1),
+            };
+            created[number] = (create_revision, version);
+            let length_max = [0, 20, 300, 5_000, 1 << 17][random.usize(..5)];
+            let value = &content[random.usize(..1 << 17)..][..random.usize(..=length_max)];
+            let (key, value) = (&number.to_be_bytes()[..], (version > 0).then_some(value));
+            let (sub_revision, lease) = (0, 0);
+            let change =
+                Version { revision, sub_revision, key, value, create_revision, version, lease };
+            builder.add_change(&change).unwrap();
+        }
+        let mut original = builder.finish(0, seed as i64 * 1_400);
+        let token_seed = TokenKey([1; 32]);
+        let cluster =
+            ClusterData { cluster_id: 5, members: vec![], applied_index: 9, term: 2, token_seed };
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(file.path(), snapshot(&original, &cluster)).unwrap();
+
+        // No temporary file can be created in this directory.
+        let database = DatabaseFile::unverified(file.path()).unwrap();
+        let in_place = Some(DatabaseValues::new(database.file()));
+        let loader = Loader::checked(&database, in_place, file.path()).unwrap();
+        let mut loaded = loader.finish(0).unwrap();
+        assert!(loaded.snapshot_bytes() > 2 * RESIDENT_BYTES_MAX as u64, "seed {seed}");
+        assert!(loaded.reader().resident_value_bytes() <= RESIDENT_BYTES_MAX as u64, "seed {seed}");
+        assert!(bytes_of(&mut loaded.store) == bytes_of(&mut original), "seed {seed}");
+    }
 }

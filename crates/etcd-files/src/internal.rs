@@ -1,7 +1,7 @@
 //! Items for our other crates. They may change in any version.
 
-use crate::bbolt::{Database, ReadAt};
-use crate::schema::SchemaError;
+use crate::bbolt::{Database, Entry, ReadAt};
+use crate::schema::{RevisionKey, SchemaError};
 use crate::wal::{HardState, LogEntry};
 use std::io;
 use std::path::Path;
@@ -16,4 +16,11 @@ pub fn append_to_log(directory: &Path, entries: &[LogEntry], state: HardState) -
 /// The IDs of the members that etcd has removed.
 pub fn removed_members(database: &Database<impl ReadAt>) -> Result<Vec<u64>, SchemaError> {
     crate::schema::removed_members(database)
+}
+
+/// See `schema::versions_with_offsets`.
+pub fn versions_with_offsets<S: ReadAt>(
+    database: &Database<S>,
+) -> Result<impl Iterator<Item = Result<(RevisionKey, Entry, u64), SchemaError>>, SchemaError> {
+    crate::schema::versions_with_offsets(database)
 }

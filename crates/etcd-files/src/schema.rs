@@ -354,10 +354,18 @@ impl RawAuth {
 pub fn versions<S: ReadAt>(
     database: &Database<S>,
 ) -> Result<impl Iterator<Item = Result<(RevisionKey, Entry), SchemaError>>, SchemaError> {
-    Ok(bucket(database, KEY)?.map(|entry| {
-        let entry = entry?;
+    Ok(versions_with_offsets(database)?.map(|version| version.map(|(key, entry, _)| (key, entry))))
+}
+
+/// Like [`versions`], with the offset of each entry's value in the file.
+pub(crate) fn versions_with_offsets<S: ReadAt>(
+    database: &Database<S>,
+) -> Result<impl Iterator<Item = Result<(RevisionKey, Entry, u64), SchemaError>>, SchemaError> {
+    let mut entries = bucket(database, KEY)?;
+    Ok(std::iter::from_fn(move || entries.next_with_offset()).map(|entry| {
+        let (entry, offset) = entry?;
         let invalid = SchemaError::Invalid { bucket: KEY, what: "a revision" };
-        Ok((RevisionKey::decode(&entry.key).ok_or(invalid)?, entry))
+        Ok((RevisionKey::decode(&entry.key).ok_or(invalid)?, entry, offset))
     }))
 }
 

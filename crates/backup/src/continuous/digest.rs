@@ -19,7 +19,7 @@ impl KeyDigests {
     /// The keys of a snapshot at a revision that it has not compacted.
     pub(super) fn of(file: &DatabaseFile, revision: i64) -> Result<Self, BackupError> {
         let mut keys = Self(HashMap::new());
-        file.versions(revision, |version| {
+        file.versions(revision, |version, _| {
             keys.replace(version);
             Ok(())
         })?;

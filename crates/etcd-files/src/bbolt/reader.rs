@@ -132,7 +132,7 @@ impl<S: ReadAt> Database<S> {
         let root = Root::Page(self.meta.root);
         let mut buckets = Vec::new();
         for entry in (Bucket { database: self, root }).elements()? {
-            let Element { page, flags, key, value } = entry?;
+            let Element { page, flags, key, value, value_offset } = entry?;
             if flags & IS_BUCKET == 0 {
                 let what = "the root contains an entry outside of a bucket";
                 return Err(DatabaseError::Damaged { page, what });
@@ -141,7 +141,10 @@ impl<S: ReadAt> Database<S> {
                 return Err(DatabaseError::Damaged { page, what: "a bucket is incomplete" });
             }
             let root = match u64_at(&value, 0) {
-                0 => Root::Inline { page, content: value.slice(BUCKET_BYTES..) },
+                0 => {
+                    let offset = value_offset + BUCKET_BYTES as u64;
+                    Root::Inline { page, offset, content: value.slice(BUCKET_BYTES..) }
+                }
                 root => Root::Page(root),
             };
             buckets.push((key, Bucket { database: self, root }));
@@ -176,7 +179,7 @@ impl<S: ReadAt> Database<S> {
             bytes.resize(first + (overflow * u64::from(page_bytes)) as usize, 0);
             self.source.read_at(&mut bytes[first..], offset + u64::from(page_bytes))?;
         }
-        Page::parse(id, bytes.into())
+        Page::parse(id, offset, bytes.into())
     }
 }
 
@@ -213,13 +216,15 @@ fn find_meta(source: &impl ReadAt, len: u64) -> Result<Option<Meta>, DatabaseErr
 #[derive(Clone, Debug)]
 struct Page {
     id: u64,
+    /// The offset of `bytes` in the file.
+    offset: u64,
     is_leaf: bool,
     count: usize,
     bytes: Bytes,
 }
 
 impl Page {
-    fn parse(id: u64, bytes: Bytes) -> Result<Self, DatabaseError> {
+    fn parse(id: u64, offset: u64, bytes: Bytes) -> Result<Self, DatabaseError> {
         let damaged = |what| DatabaseError::Damaged { page: id, what };
         if bytes.len() < PAGE_HEADER_BYTES {
             return Err(damaged("the header is incomplete"));
@@ -232,7 +237,7 @@ impl Page {
         if PAGE_HEADER_BYTES + count * ELEMENT_BYTES > bytes.len() {
             return Err(damaged("there are more elements than fit"));
         }
-        Ok(Self { id, is_leaf: flags == LEAF, count, bytes })
+        Ok(Self { id, offset, is_leaf: flags == LEAF, count, bytes })
     }
 
     /// Returns `length` bytes at a position that is relative to element `n`.
@@ -255,8 +260,10 @@ impl Page {
         let word = |n: usize| u32_at(&self.bytes, at + 4 * n);
         let (flags, position, key_bytes, value_bytes) = (word(0), word(1), word(2), word(3));
         let key = self.slice(n, position.into(), key_bytes)?;
-        let value = self.slice(n, u64::from(position) + u64::from(key_bytes), value_bytes)?;
-        Ok(Element { page: self.id, flags, key, value })
+        let value_position = u64::from(position) + u64::from(key_bytes);
+        let value = self.slice(n, value_position, value_bytes)?;
+        let value_offset = self.offset + at as u64 + value_position;
+        Ok(Element { page: self.id, flags, key, value, value_offset })
     }
 }
 
@@ -266,6 +273,8 @@ struct Element {
     flags: u32,
     key: Bytes,
     value: Bytes,
+    /// The offset of the value in the file.
+    value_offset: u64,
 }
 
 /// A key with its value.
@@ -287,9 +296,10 @@ pub struct Bucket<'a, S> {
 #[derive(Clone, Debug)]
 enum Root {
     Page(u64),
-    /// The content of the page, and the page that contains it.
+    /// The content of the page, its offset in the file, and the page that contains it.
     Inline {
         page: u64,
+        offset: u64,
         content: Bytes,
     },
 }
@@ -327,7 +337,7 @@ impl<'a, S: ReadAt> Bucket<'a, S> {
     fn root_page(&self) -> Result<Page, DatabaseError> {
         match &self.root {
             Root::Page(id) => self.database.page(*id),
-            Root::Inline { page, content } => Page::parse(*page, content.clone()),
+            Root::Inline { page, offset, content } => Page::parse(*page, *offset, content.clone()),
         }
     }
 
@@ -346,13 +356,20 @@ impl<S: ReadAt> Iterator for Entries<'_, S> {
     type Item = Result<Entry, DatabaseError>;
 
     fn next(&mut self) -> Option<Self::Item> {
+        Some(self.next_with_offset()?.map(|(entry, _)| entry))
+    }
+}
+
+impl<S: ReadAt> Entries<'_, S> {
+    /// The next entry, and the offset of its value in the file.
+    pub(crate) fn next_with_offset(&mut self) -> Option<Result<(Entry, u64), DatabaseError>> {
         let element = self.0.next()?;
-        Some(element.and_then(|Element { page, flags, key, value }| {
+        Some(element.and_then(|Element { page, flags, key, value, value_offset }| {
             if flags & IS_BUCKET != 0 {
                 let what = "there is a bucket within a bucket, which etcd does not use";
                 return Err(DatabaseError::Damaged { page, what });
             }
-            Ok(Entry { key, value })
+            Ok((Entry { key, value }, value_offset))
         }))
     }
 }

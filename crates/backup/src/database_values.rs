@@ -1,0 +1,147 @@
+//! [`DatabaseValues`]: values that a store evicts without writing them, because etcd's database has them.
+//!
+//! A takeover pauses the cluster while it loads that database. A copy of the values in a temporary file would take
+//! longer than all the rest of the load.
+
+use driftless_kv::{StoredValues, ValueStorage};
+use std::collections::VecDeque;
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::sync::{Arc, Mutex};
+
+/// Values that are at most this far apart in the database are read together.
+const GAP_BYTES_MAX: u64 = 1 << 10;
+
+/// The storage of a builder that gets all of its values from one database. The database must not change afterwards.
+pub(crate) struct DatabaseValues {
+    file: Arc<File>,
+    /// The offset and the length of each value that is not evicted yet. A builder evicts them in this order.
+    resident: Mutex<VecDeque<(u64, usize)>>,
+}
+
+impl DatabaseValues {
+    pub(crate) fn new(file: Arc<File>) -> Self {
+        Self { file, resident: Mutex::default() }
+    }
+
+    /// Notes the place of the builder's next value.
+    pub(crate) fn push(&self, offset: u64, length: usize) {
+        self.resident.lock().expect("no thread has panicked").push_back((offset, length));
+    }
+}
+
+impl ValueStorage for DatabaseValues {
+    fn write(&self, values: &[u8]) -> Option<Arc<dyn StoredValues>> {
+        let mut resident = self.resident.lock().expect("no thread has panicked");
+        let (mut places, mut from) = (Vec::new(), 0);
+        while from < values.len() {
+            let (offset, length) = resident.pop_front().expect("each value was pushed");
+            let checksum = crc32c::crc32c(&values[from..from + length]);
+            let narrow = |bytes| u32::try_from(bytes).expect("bbolt has lengths of 32 bits");
+            places.push(Place { offset, from: narrow(from), length: narrow(length), checksum });
+            from += length;
+        }
+        Some(Arc::new(Evicted { file: Arc::clone(&self.file), places: places.into() }))
+    }
+
+    fn request_transfer(&self) {}
+
+    fn request_load(&self) {}
+
+    fn snapshot_lost(&self, _: io::Error) -> ! {
+        unreachable!("a builder restores no snapshot")
+    }
+}
+
+/// The values of one eviction.
+struct Evicted {
+    file: Arc<File>,
+    places: Box<[Place]>,
+}
+
+/// One value: its offset in the database, and its position among the values of its eviction.
+struct Place {
+    offset: u64,
+    from: u32,
+    length: u32,
+    checksum: u32,
+}
+
+impl Place {
+    fn in_file(&self) -> Range<u64> {
+        self.offset..self.offset + u64::from(self.length)
+    }
+
+    fn in_eviction(&self) -> Range<usize> {
+        self.from as usize..self.from as usize + self.length as usize
+    }
+
+    fn is_followed_by(&self, next: &Self) -> bool {
+        next.offset.checked_sub(self.in_file().end).is_some_and(|gap| gap <= GAP_BYTES_MAX)
+    }
+}
+
+impl Evicted {
+    fn try_read(&self, range: Range<usize>) -> io::Result<Vec<u8>> {
+        let from = self.places.partition_point(|place| place.in_eviction().end <= range.start);
+        let until = self.places.partition_point(|place| place.in_eviction().start < range.end);
+        let (mut values, mut bytes) = (Vec::with_capacity(range.len()), Vec::new());
+        for run in self.places[from..until].chunk_by(Place::is_followed_by) {
+            let offset = run[0].offset;
+            bytes.resize((run[run.len() - 1].in_file().end - offset) as usize, 0);
+            self.file.read_exact_at(&mut bytes, offset)?;
+
+            for place in run {
+                let value = &bytes[(place.offset - offset) as usize..][..place.length as usize];
+                if crc32c::crc32c(value) != place.checksum {
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, "it has changed"));
+                }
+                let within = |at: usize| at.saturating_sub(place.from as usize).min(value.len());
+                values.extend_from_slice(&value[within(range.start)..within(range.end)]);
+            }
+        }
+        Ok(values)
+    }
+}
+
+impl StoredValues for Evicted {
+    fn read(&self, range: Range<usize>) -> Vec<u8> {
+        self.try_read(range).unwrap_or_else(|error| {
+            log::error!(
+                "this member stops, because it cannot read a value from etcd's database again: \
+                 {error}. Check the disk of the data directory, and restart the member"
+            );
+            std::process::exit(1)
+        })
+    }
+
+    fn read_if_cached(&self, _: Range<usize>) -> Option<Vec<u8>> {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_that_has_changed_in_the_database_is_not_returned() {
+        let file = Arc::new(tempfile::tempfile().unwrap());
+        file.write_all_at(b"..first...second", 0).unwrap();
+        let place = |offset, from, value: &[u8]| Place {
+            offset,
+            from,
+            length: value.len() as u32,
+            checksum: crc32c::crc32c(value),
+        };
+        let places = [place(2, 0, b"first"), place(10, 5, b"second")].into();
+        let evicted = Evicted { file: Arc::clone(&file), places };
+        assert_eq!(evicted.try_read(3..8).unwrap(), b"stsec");
+
+        file.write_all_at(b"D", 15).unwrap();
+        assert_eq!(evicted.try_read(0..5).unwrap(), b"first");
+        assert_eq!(evicted.try_read(3..8).unwrap_err().kind(), io::ErrorKind::InvalidData);
+    }
+}
