@@ -118,7 +118,10 @@ impl Group {
     }
 
     /// The ranges from the one that contains `first` on.
-    pub(crate) fn entry_ranges_from(&self, first: Index) -> impl Iterator<Item = &EntryRange> {
+    pub(crate) fn entry_ranges_from(
+        &self,
+        first: Index,
+    ) -> impl Iterator<Item = &EntryRange> + Clone {
         let from = self.entry_ranges.partition_point(|range| range.last < first);
         self.entry_ranges.range(from..)
     }

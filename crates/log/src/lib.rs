@@ -31,6 +31,7 @@ mod options;
 mod peers;
 mod reached;
 mod read;
+mod read_ahead;
 mod repair;
 mod rewrite;
 mod scan;

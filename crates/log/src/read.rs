@@ -1,15 +1,17 @@
 //! Reading entries by index.
 
-use crate::disk::{Disk, DiskFile};
+use crate::disk::Disk;
 use crate::error::{Damage, ReadError};
 use crate::group::{COPY, EntryRange, Group, Place};
 use crate::log::Log;
+use crate::read_ahead::ReadAhead;
 use crate::segment::segment_name;
 use bytes::Bytes;
 use driftless_codec::Entry;
 use driftless_codec::record::{EntryHead, Head, HeadContent, StateHead};
 use driftless_raft::{GroupId, HardState, Index};
 use std::io;
+use std::ops::RangeInclusive;
 
 impl<D: Disk> Log<D> {
     /// The entries from `first` to `last` (inclusive), or fewer: about `bytes_max` of payload,
@@ -31,9 +33,19 @@ impl<D: Disk> Log<D> {
         let mut entries = Vec::new();
         let mut bytes_left = bytes_max;
         let mut next = first;
-        for range in held.entry_ranges_from(first) {
+        let (mut ranges, mut ahead) = (held.entry_ranges_from(first), ReadAhead::default());
+        while let Some(range) = ranges.next() {
+            let mut bytes = 0;
+            let later = ranges.clone().take_while(|later| {
+                bytes += u64::from(later.place.body_len);
+                later.first <= last && bytes <= bytes_left
+            });
+            let file = &self.segments[self.segment_at(range.place.segment)].file;
+            ahead.advance_to(file, range.place, later.map(|later| later.place));
+
             let until = last.min(range.last);
-            match self.read_range(group, range, next, until, bytes_left, entries.is_empty()) {
+            let indexes = next..=until;
+            match self.read_range(group, range, &ahead, indexes, bytes_left, entries.is_empty()) {
                 Ok(mut read) => {
                     bytes_left -= bytes_left.min(payload_bytes(&read));
                     next = Index(next.0 + read.len() as u64);
@@ -64,12 +76,13 @@ impl<D: Disk> Log<D> {
         &self,
         group: GroupId,
         range: &EntryRange,
-        first: Index,
-        last: Index,
+        ahead: &ReadAhead,
+        indexes: RangeInclusive<Index>,
         bytes_max: u64,
         at_least_one: bool,
     ) -> Result<Vec<Entry>, ReadError> {
-        self.with_head(group, range, |state, body| {
+        let (first, last) = indexes.into_inner();
+        self.with_head(group, range, ahead, |state, body| {
             let mut wanted: Vec<EntryHead> = Vec::new();
             let mut bytes = 0;
             for entry in state.entries_from(first) {
@@ -80,7 +93,7 @@ impl<D: Disk> Log<D> {
                 }
                 wanted.push(entry);
             }
-            self.read_payloads(range.place, body, &wanted)
+            self.read_payloads(range.place, ahead, body, &wanted)
         })
     }
 
@@ -90,12 +103,13 @@ impl<D: Disk> Log<D> {
         &self,
         group: GroupId,
         range: &EntryRange,
+        ahead: &ReadAhead,
         look: impl FnOnce(&StateHead<'_>, u64) -> Result<T, ReadError>,
     ) -> Result<T, ReadError> {
         let Place { segment: id, offset, head_len, .. } = range.place;
         let segment = &self.segments[self.segment_at(id)];
         let mut head_bytes = vec![0; head_len as usize];
-        segment.file.read_at(&mut head_bytes, offset)?;
+        ahead.read_at((id, &segment.file), &mut head_bytes, offset)?;
         let unreadable = |what| unreadable(range.place, what);
         let head = Head::parse(&head_bytes, self.salt, id).map_err(|_| {
             unreadable("the head of a record has been damaged since the log was opened")
@@ -121,6 +135,7 @@ impl<D: Disk> Log<D> {
     fn read_payloads(
         &self,
         place: Place,
+        ahead: &ReadAhead,
         body: u64,
         wanted: &[EntryHead],
     ) -> Result<Vec<Entry>, ReadError> {
@@ -134,7 +149,7 @@ impl<D: Disk> Log<D> {
         let mut payloads = Vec::with_capacity(length + 1);
         payloads.resize(length, 0);
         let file = &self.segments[self.segment_at(place.segment)].file;
-        match file.read_at(&mut payloads, body + from as u64) {
+        match ahead.read_at((place.segment, file), &mut payloads, body + from as u64) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {
                 return Err(unreadable(place, "the segment ends within a record"));
             }

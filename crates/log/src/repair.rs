@@ -8,6 +8,7 @@ use crate::disk::{Disk, DiskFile};
 use crate::error::AppendError;
 use crate::log::Log;
 use crate::options::PAGE;
+use crate::read_ahead::ReadAhead;
 use driftless_codec::Entry;
 use driftless_codec::record::EntryHead;
 use driftless_raft::{GroupId, Position};
@@ -79,7 +80,7 @@ impl<D: Disk> Log<D> {
     fn place_of_payload(&self, group: GroupId, entry: &Entry) -> Option<(usize, u64)> {
         let held = self.groups.get(&group)?;
         let range = held.entry_ranges_from(entry.position.index).next()?;
-        let place = self.with_head(group, range, |state, body| {
+        let place = self.with_head(group, range, &ReadAhead::default(), |state, body| {
             let mut heads = state.entries_from(entry.position.index);
             let is_it = |head: &EntryHead| {
                 (head.position, head.kind) == (entry.position, entry.kind)

@@ -226,3 +226,23 @@ fn a_missing_identity_is_damage() {
     }
     assert!(disk.names().contains(&"segment-0000000000000001".to_owned()));
 }
+
+#[test]
+fn small_records_are_read_with_few_calls_and_large_ones_between_them_change_nothing() {
+    let disk = MemoryDisk::new();
+    let (groups, options) = ([(GROUP, members())], Options::small(1 << 20));
+    let mut log = Log::create(disk.clone(), &identity(), &groups, options).unwrap().log;
+    let length = |index: u64| if index.is_multiple_of(500) { 20_000 } else { index as usize % 900 };
+    for index in 1..=3_000 {
+        log.append(&[record(1, index..=index, length(index))]).unwrap();
+    }
+
+    for (first, bytes_max) in [(1, u64::MAX), (499, u64::MAX), (1_234, 100_000), (2_000, 0)] {
+        let before = disk.counters().operations;
+        let read = log.read(GROUP, Index(first), Index(3_000), bytes_max).unwrap();
+        let expected = (first..=3_000).map(|index| entry(1, index, length(index)));
+        assert!(read.iter().cloned().eq(expected.take(read.len())));
+        assert_eq!(read.len() as u64 == 3_001 - first, bytes_max == u64::MAX);
+        assert!(disk.counters().operations - before <= 2 + read.len() as u64 / 50);
+    }
+}
