@@ -122,7 +122,7 @@ impl<A: App> Replica<A> {
             loop {
                 let done = output.replies.len();
                 if let Some((number, (_, tick))) = later_ticks.next_if(|(_, it)| it.0 == done) {
-                    // The member numbers these ticks after the commands.
+                    // In a failure, the numbers of these ticks follow those of the commands.
                     command = Some(entries.len() + number);
                     applying(command);
                     self.apply_tick(*tick, output)?;

@@ -7,19 +7,19 @@ use serde::ser::{self, Impossible, Serialize};
 use std::any::type_name;
 use std::fmt;
 use std::hint::black_box;
-use std::mem::needs_drop;
 
 /// The number of entries whose texts are read together.
 const ENTRIES_AT_ONCE: usize = 32;
 /// A smaller map is likely to be in the cache.
 const FROM_ENTRIES: usize = 1_024;
 
-/// Whether the map `M` gains from [`take_next`]. It must be a borrowed collection that lends its entries: any other
+/// Whether the map `M` gains from [`take_next`]. It must be a collection of the standard library: any other
 /// iterator may change or lock something for each entry.
 #[inline]
 pub(super) fn is_worthwhile<M, K, V>(entries: usize) -> bool {
-    let is_borrowed = || type_name::<M>().starts_with('&') && !needs_drop::<(K, V)>();
-    entries >= FROM_ENTRIES && (is_text::<K>() || is_text::<V>()) && is_borrowed()
+    let is_in = |module| type_name::<M>().starts_with(module);
+    let is_standard = || is_in("&alloc::collections::") || is_in("&std::collections::");
+    entries >= FROM_ENTRIES && (is_text::<K>() || is_text::<V>()) && is_standard()
 }
 
 /// Appends the next entries to `next`, and reads their texts. Returns false at the end of the map.

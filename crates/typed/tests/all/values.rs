@@ -420,9 +420,8 @@ struct Lengths<'a>(&'a BTreeMap<String, String>);
 impl Serialize for Lengths<'_> {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
         let length = Cell::new(0);
-        out.collect_map(
-            self.0.keys().inspect(|key| length.set(key.len())).map(|key| (key, &length)),
-        )
+        let keys = self.0.keys().inspect(|key| length.set(key.len()));
+        out.collect_map(&mut keys.map(|key| (key, &length)))
     }
 }
 
