@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// The size of the values that stay in memory. The others are in a temporary file.
+/// The size of the values that stay in memory. The others are in a temporary file, or stay in the database.
 pub(crate) const RESIDENT_BYTES_MAX: usize = 8 << 20;
 
 /// The history is compacted when the revisions after the database have this size. So the size of the

@@ -109,9 +109,11 @@ impl Evicted {
 impl StoredValues for Evicted {
     fn read(&self, range: Range<usize>) -> Vec<u8> {
         self.try_read(range).unwrap_or_else(|error| {
+            // The database has no checksums, so the next start would accept a value that has changed.
             log::error!(
                 "this member stops, because it cannot read a value from etcd's database again: \
-                 {error}. Check the disk of the data directory, and restart the member"
+                 {error}. Do not start it with this data directory, which may be damaged: migrate \
+                 the other members, and replace this one"
             );
             std::process::exit(1)
         })

@@ -215,8 +215,8 @@ impl EtcdMember {
         self.replay_log(Loader::checked(&self.database, None, values_directory)?, renews_leases)
     }
 
-    /// Loads the state for a takeover, in which leases have their whole TTL again. Its values stay in etcd's
-    /// database, so this member must outlive it: until then, the lock keeps etcd from changing them.
+    /// Loads the state for a takeover, in which leases have their whole TTL again. The values stay in etcd's
+    /// database. So keep this `EtcdMember`, which locks etcd out, for as long as the `Backup` is read.
     pub(crate) fn load_in_place(&self, values_directory: &Path) -> Result<Backup, BackupError> {
         assert!(!self.is_in_use, "etcd is stopped");
         let values = DatabaseValues::new(self.database.file());

@@ -166,6 +166,7 @@ async fn serve_once(
         cluster_id: ClusterId(identity.cluster_id),
         node_id: NodeId(identity.member_id),
         had_data,
+        postponed_loading,
     };
     let services = {
         // The task that distributes watch events runs on this runtime.
@@ -181,11 +182,7 @@ async fn serve_once(
     let listeners = ports.serve(&config, &services, &client_threads);
     let (serves, serving) = oneshot::channel();
     let first_duties = runtime.spawn(first_duties.run(services.clone(), serves));
-    let readiness = report_readiness(node.handle(), supervisor.clone(), serving);
-    let starting = tokio::spawn(async move {
-        readiness.await;
-        drop(postponed_loading);
-    });
+    let starting = tokio::spawn(report_readiness(node.handle(), supervisor.clone(), serving));
     let leader_log = runtime.spawn(log_leader_changes(services.clone()));
     let background = background::spawn(&services, &config, &tls, runtime);
 

@@ -207,3 +207,35 @@ fn members_without_data_found_no_cluster_and_a_member_with_data_joins_none_of_th
     migration.cluster.process("n3").expect("not known to continue the log of this member");
     assert!(migration.cluster.data_dir("n3").join("member/snap").is_dir());
 }
+
+/// etcd stops cleanly, so that its database has all entries of its log.
+#[test]
+fn a_disk_with_room_for_only_one_snapshot_is_refused_while_etcd_can_start() {
+    const SCRIPT: &str = r#"directory=$1 original=$2; shift 2
+        mount -t tmpfs -o size=500m none "$directory" && cp -a "$original/member" "$directory" || exit 9
+        mount -o remount,size=$(($(df --output=used -k "$directory" | tail -n1) + 134 * 1024))k "$directory" || exit 9
+        timeout 30 "$@"; test -d "$directory/member/snap""#;
+    if !has_etcd() {
+        return;
+    }
+    if !command("unshare").args(["-rm", "true"]).status().is_ok_and(|status| status.success()) {
+        return report_skipped("a small disk needs `unshare -rm`");
+    }
+    let mut migration = Migration::of_etcd(1, false);
+    for key in 0..40 {
+        migration.etcdctl("n1", &["put", &key.to_string(), &"v".repeat(100_000)]);
+    }
+    migration.stop("n1");
+    let directory = migration.cluster.data_dir("n1");
+    let original = directory.with_extension("original");
+    fs::rename(&directory, &original).and_then(|()| fs::create_dir(&directory)).unwrap();
+
+    for subcommand in ["preflight", "serve"] {
+        let mut small = command("unshare");
+        small.args(["-rm", "sh", "-c", SCRIPT, "sh"]).args([&directory, &original]);
+        let output = small.args([DRIFTLESS, subcommand]).args(migration.options("n1")).output();
+        let output = output.unwrap();
+        let text = succeeded(&output) + &String::from_utf8_lossy(&output.stderr);
+        assert!(text.contains("Driftless needs 136 MiB"), "{subcommand}: {text}");
+    }
+}

@@ -10,6 +10,7 @@ use crate::service::Services;
 use driftless::{ClusterId, Handle, NodeId, Tls};
 use driftless_kv::Store;
 use driftless_member::data_dir::DataDir;
+use driftless_member::value_file::PostponedLoading;
 use tokio::sync::oneshot;
 
 pub(super) struct FirstDuties {
@@ -20,15 +21,22 @@ pub(super) struct FirstDuties {
     pub(super) node_id: NodeId,
     /// Whether the member had data before this start.
     pub(super) had_data: bool,
+    /// The values of the snapshot are loaded once the member serves.
+    pub(super) postponed_loading: Option<PostponedLoading>,
 }
 
 impl FirstDuties {
     /// Admits the calls of clients, says so through `serves`, and then does the work that they need not wait for.
-    pub(super) async fn run(self, services: Services<Handle<Store>>, serves: oneshot::Sender<()>) {
+    pub(super) async fn run(
+        mut self,
+        services: Services<Handle<Store>>,
+        serves: oneshot::Sender<()>,
+    ) {
         let backend = services.backend();
         wait_for_state(backend, self.config.corruption_check.before_serving).await;
         services.set_has_state(true);
         let _ = serves.send(());
+        self.postponed_loading = None;
 
         etcd::keep_files(&self.config, &self.data_dir);
         tokio::join!(

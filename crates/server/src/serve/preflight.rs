@@ -16,9 +16,10 @@ use std::fmt::Write as _;
 
 /// etcd reuses the pages of its database, so a read beside it can fail although nothing is damaged.
 const ATTEMPTS: usize = 3;
-/// The pause for a small store, and for each GB of the database (docs/benchmarks/results.md).
+/// The pause for a small store, and for each GB of the database. The latter is about twice that in
+/// docs/benchmarks/results.md, because many machines are slower.
 const PAUSE_SECONDS: u64 = 1;
-const PAUSE_SECONDS_PER_GB: u64 = 17;
+const PAUSE_SECONDS_PER_GB: u64 = 13;
 
 /// The results of the checks.
 #[derive(Default)]
@@ -91,8 +92,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
             Err(error) => findings.obstacles.push(failed(config, error).to_string()),
         }
     }
-    let space =
-        space_reservation(config, &directory, 2 * state_bytes).and_then(|room| room.check());
+    let space = space_reservation(config, &directory, state_bytes).and_then(|room| room.check());
     findings.check(space.map_err(|error| cannot_write(config, error)));
     let is_forwarded = |own: &&Endpoint| {
         let others = files.members.iter().filter(|it| it.id != files.log.metadata.node_id);

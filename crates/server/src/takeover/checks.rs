@@ -64,13 +64,14 @@ pub(crate) fn marks_of_log(
     logs.into_iter().flatten().map(move |batch| batch.into_iter().map(mark).collect())
 }
 
-/// The space for a state of this size: its snapshot, and its values unless they have a file already.
+/// The space for a state of this size: its snapshot, and as much again, which the log keeps free for the next one.
 pub(crate) fn space_reservation(
     config: &MemberConfig,
     directory: &EtcdDir,
-    bytes: u64,
+    state_bytes: u64,
 ) -> io::Result<Room> {
-    Room::new(&directory.member(), config.wal_dir.as_deref().filter(|it| it.exists()), bytes)
+    let wal_dir = config.wal_dir.as_deref().filter(|it| it.exists());
+    Room::new(&directory.member(), wal_dir, 2 * state_bytes)
 }
 
 pub(crate) fn failed(config: &MemberConfig, error: BackupError) -> ServeError {

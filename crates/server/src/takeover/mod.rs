@@ -223,7 +223,7 @@ impl<'a> Takeover<'a> {
         };
         this.learn_members(members);
         // With room for all that etcd's database could contain, the member can join without reading it.
-        if !this.view.is_fenced() && this.reserve(2 * this.files.database_bytes()).is_ok() {
+        if !this.view.is_fenced() && this.reserve(this.files.database_bytes()).is_ok() {
             this.view.set_has_room();
         }
         Ok(this)
@@ -343,7 +343,7 @@ impl<'a> Takeover<'a> {
         log::info!("read {} keys at revision {}", state.key_count(), state.revision());
         if self.is_restored() {
             let reader = state.reader();
-            let hash = spawn_blocking(move || reader.hash_all()).await.expect("it does not panic");
+            let hash = self.read_values(move || reader.hash_all()).await;
             let hash = hash.expect("the latest revision is readable").hash;
             self.view.extend_history(|history| history.add_restored_state(hash));
         }
@@ -397,12 +397,11 @@ impl<'a> Takeover<'a> {
         self.view.set_created(cluster);
         self.publish_report();
         let (directory, id) = (Arc::clone(&self.directory), self.id);
-        let created = spawn_blocking(move || {
+        let created = self.read_values(move || {
             let target = directory.reserve().map_err(BackupError::Create)?;
             state.continue_cluster(id, term - 1, secret, target).map(|()| state)
         });
-        let state = created.await.expect("creating does not panic");
-        let state = state.map_err(|error| failed(self.config, error))?;
+        let state = created.await.map_err(|error| failed(self.config, error))?;
         // Freeing a GB takes a second.
         spawn_blocking(move || drop(state));
         Ok(self.taken_over(first_index))
@@ -425,6 +424,13 @@ impl<'a> Takeover<'a> {
         let creation_time =
             Duration::from_secs(self.files.database_bytes() / CREATED_BYTES_PER_SECOND);
         TakenOver { members, first_index, creation_time, _files: Arc::clone(&self.files) }
+    }
+
+    /// Runs work on the loaded state, whose values are in etcd's database. A stop does not end that work, so
+    /// it keeps the lock of the database.
+    async fn read_values<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let files = Arc::clone(&self.files);
+        spawn_blocking(move || (work(), files).0).await.expect("it does not panic")
     }
 
     async fn on_disk(
