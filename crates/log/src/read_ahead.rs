@@ -12,9 +12,9 @@ use std::ops::Range;
 /// The most bytes of one call. A longer one would save no time.
 const BYTES_MAX: u64 = 256 << 10;
 /// A larger record is read by itself, which saves a copy.
-const RECORD_BYTES_MAX: u64 = 4 * PAGE as u64;
+const RECORD_BYTES_MAX: u64 = 4 * PAGE;
 /// The records of other groups between two records are read too, up to this size.
-const GAP_BYTES_MAX: u64 = PAGE as u64;
+const GAP_BYTES_MAX: u64 = PAGE;
 
 /// A copy of a part of one segment.
 #[derive(Default)]
