@@ -57,24 +57,24 @@ impl Loader {
         values_directory: &Path,
     ) -> Result<Self, BackupError> {
         let checked_after = file.read(Meta::read)?.compact_revision.max(1);
-        Self::read(file, in_place.map(Arc::new), values_directory, checked_after)
+        Self::read(file, in_place.map(Arc::new).as_ref(), values_directory, checked_after)
     }
 
     fn read(
         file: &DatabaseFile,
-        in_place: Option<Arc<DatabaseValues>>,
+        in_place: Option<&Arc<DatabaseValues>>,
         values_directory: &Path,
         checked_after: i64,
     ) -> Result<Self, BackupError> {
         let invalid = |bucket, what| file.damaged(SchemaError::Invalid { bucket, what });
         let temporary = value_file::without_thread(values_directory);
-        let storage = in_place.clone().map_or(Arc::clone(&temporary), |values| values);
+        let storage = in_place.cloned().map_or(Arc::clone(&temporary), |values| values);
         let mut builder = StoreBuilder::new();
         builder.evict_values_to(storage, RESIDENT_BYTES_MAX);
 
         let mut last = checked_after;
         file.versions(i64::MAX, |version, offset| {
-            if let (Some(values), Some(offset), Some(value)) = (&in_place, offset, version.value) {
+            if let (Some(values), Some(offset), Some(value)) = (in_place, offset, version.value) {
                 values.push(offset, value.len());
             }
             match version.revision {
