@@ -52,7 +52,7 @@ fn the_file_leaves_space_for_the_log() {
 
 #[test]
 fn the_values_of_a_snapshot_are_not_loaded_while_that_is_postponed() {
-    let (mut builder, value) = (StoreBuilder::new(), [7; 50_000]);
+    let (mut builder, value) = (StoreBuilder::new(), vec![7; 50_000]);
     for revision in 2..200_i64 {
         let (key, value) = (&revision.to_be_bytes()[..], Some(&value[..]));
         let (sub_revision, create_revision, version, lease) = (0, revision, 1, 0);

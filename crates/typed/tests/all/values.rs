@@ -421,7 +421,7 @@ impl Serialize for Lengths<'_> {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
         let length = Cell::new(0);
         let keys = self.0.keys().inspect(|key| length.set(key.len()));
-        out.collect_map(&mut keys.map(|key| (key, &length)))
+        out.collect_map(keys.map(|key| (key, &length)).by_ref())
     }
 }
 
