@@ -29,7 +29,7 @@ pub(crate) struct ServerState {
     /// this member.
     pub(crate) peers_without_promise: BTreeSet<NodeId>,
     /// Peers whose connection was lost, or that stopped sending heartbeats as the leader, and
-    /// from which no message has arrived since (`witnesses.rs`).
+    /// from which no message has arrived since (`witnesses.rs`, `candidate.rs`).
     pub(crate) unreachable: BTreeSet<NodeId>,
     /// The peers that the driver can send to, if it reports them (`quiesce.rs`).
     pub(crate) connected: Option<BTreeSet<NodeId>>,

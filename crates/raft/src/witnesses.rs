@@ -50,10 +50,10 @@ impl Leader {
 }
 
 impl ServerState {
-    /// The connection to `peer` was lost, or it sends no more heartbeats. If this member is
-    /// elected, it does not wait for `peer`.
+    /// The connection to `peer` was lost, or it sends no more heartbeats. This member does not wait
+    /// for `peer`, neither as a candidate nor once it is elected.
     pub(crate) fn mark_unreachable(&mut self, peer: NodeId) {
-        if !self.log_terms.membership().witnesses.is_empty() {
+        if self.config.may_campaign_early() || !self.log_terms.membership().witnesses.is_empty() {
             self.unreachable.insert(peer);
         }
     }

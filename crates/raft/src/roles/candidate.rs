@@ -77,8 +77,8 @@ impl Candidate {
         if !server.config.may_campaign_early() || !self.refusals.insert(from) {
             return;
         }
-        let refusals = &self.refusals;
-        if !server.log_terms.membership().is_quorum(|id| !refusals.contains(&id)) {
+        let may_grant = |id| !self.refusals.contains(&id) && !server.unreachable.contains(&id);
+        if !server.log_terms.membership().is_quorum(may_grant) {
             // Rule EE.3: a candidate that can no longer win does not wait for the election timeout.
             let again = server.draw_deadline_after_split_vote(context.moment);
             self.election_deadline = self.election_deadline.min(again);

@@ -424,8 +424,22 @@ fn ee_3_a_candidate_that_cannot_win_retries_before_the_timeout() {
     let refusal = Message::VoteReply { term: Term(2), vote_granted: false };
     me.hear(BOB, refusal.clone());
     assert_eq!(time_to_election(&me), TIMEOUT + 7, "Carol's vote is enough");
-    me.hear(CAROL, refusal);
+    me.hear(CAROL, refusal.clone());
     assert!(time_to_election(&me) < TIMEOUT / 10);
+
+    // A lost connection counts as a refusal, until the member is heard from again.
+    for has_returned in [false, true] {
+        let mut me = restarted(|_| {});
+        me.step(Input::Disconnected { peer: CAROL });
+        me.step(Input::Campaign);
+        me.hear(BOB, Message::PreVoteReply { term: Term(2), granted: true });
+        me.sync();
+        if has_returned {
+            me.hear(CAROL, Message::PreVoteReply { term: Term(2), granted: true });
+        }
+        me.hear(BOB, refusal.clone());
+        assert_eq!(time_to_election(&me) >= TIMEOUT, has_returned);
+    }
 }
 
 #[test]

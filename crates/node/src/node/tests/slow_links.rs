@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, elected, options};
 use crate::port::{Answer, ClientRequest, Event, RequestError, RequestToken};
-use driftless_raft::{Change, ChangeRefusal, NodeId, Term, Time, TransferRefusal};
+use driftless_raft::{Change, ChangeRefusal, NodeId, Role, Term, Time, TransferRefusal};
 use std::collections::BTreeMap;
 
 const MILLI: u64 = 1_000;
@@ -158,6 +158,30 @@ fn two_distant_voters_do_not_split_their_votes_again_and_again() {
     }
     assert!(terms.iter().any(|term| *term > 2), "the votes must split: {terms:?}");
     assert!(terms.iter().all(|term| *term <= 7), "{terms:?}");
+}
+
+/// The dead leader never refuses its vote, but neither candidate can win without it.
+#[test]
+fn distant_survivors_of_a_leader_do_not_split_their_votes_again_and_again() {
+    let mut pauses_ms = Vec::new();
+    for seed in 0..40 {
+        let mut cluster = elected(3, options);
+        let (leader, followers) = (cluster.leader(), cluster.followers());
+        let mut links = SlowLinks::new(cluster, followers[0], 100 * MILLI);
+        links.cluster.random = seed;
+        links.cluster.kill(leader);
+        let killed_at = links.cluster.now;
+        let leads = |links: &SlowLinks, id| {
+            links.cluster.members[id].node.as_ref().unwrap().raft.role() == Role::Leader
+        };
+        while !followers.iter().any(|id| leads(&links, id)) {
+            links.advance(50 * MILLI);
+        }
+        pauses_ms.push((links.cluster.now - killed_at) / MILLI);
+    }
+    pauses_ms.sort_unstable();
+    assert!(pauses_ms[20] > 500, "the votes must split: {pauses_ms:?}");
+    assert!(pauses_ms[20] < 2_500 && pauses_ms[39] < 5_000, "{pauses_ms:?}");
 }
 
 /// The backlog needs three election timeouts, and the leader has no quorum without the follower.

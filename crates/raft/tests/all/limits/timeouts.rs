@@ -64,10 +64,13 @@ fn without_pre_vote_or_check_quorum_the_election_timeout_is_not_shortened() {
 }
 
 #[test]
-fn a_lost_connection_to_another_follower_changes_nothing() {
+fn a_lost_connection_to_another_follower_changes_no_election_and_leaves_no_trace() {
     let mut me = follower_of_bob(|_| {});
     let before = me.raft.clone();
     me.step(Input::Disconnected { peer: CAROL });
+    assert_eq!((me.raft.leader(), me.raft.deadline()), (before.leader(), before.deadline()));
+
+    me.hear(CAROL, Message::VoteReply { term: before.term(), vote_granted: false });
     assert_eq!(me.raft, before);
 }
 
