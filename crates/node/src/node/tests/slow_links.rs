@@ -165,7 +165,7 @@ fn two_distant_voters_do_not_split_their_votes_again_and_again() {
 fn distant_survivors_of_a_leader_do_not_split_their_votes_again_and_again() {
     let mut pauses_ms = Vec::new();
     for seed in 0..40 {
-        let mut cluster = elected(3, options);
+        let cluster = elected(3, options);
         let (leader, followers) = (cluster.leader(), cluster.followers());
         let mut links = SlowLinks::new(cluster, followers[0], 100 * MILLI);
         links.cluster.random = seed;
