@@ -16,8 +16,11 @@ pub(super) struct Route {
     learnt: Vec<(u64, String)>,
     /// The address that was tried last.
     last: Option<String>,
-    /// The last member that the client has used and that knew a leader. Followers may not know yet that it has failed.
+    /// The last member that the client has used and that knew a leader, or was named as one. Followers may not know yet
+    /// that it has failed.
     left: Option<u64>,
+    /// The follower that has sent the client to the chosen member. The next round begins there, so that it skips nobody.
+    referrer: Option<String>,
     /// The addresses that remain in this round.
     round: VecDeque<String>,
     rounds: u64,
@@ -49,7 +52,7 @@ impl Route {
         Some((self.last.clone()?, self.last == self.leader && !self.round.is_empty()))
     }
 
-    /// All addresses, beginning after the last one.
+    /// All addresses, beginning at the referrer, or else after the last one.
     fn next_round(&mut self) -> Vec<String> {
         let mut addresses = Vec::new();
         for given in &self.given {
@@ -66,11 +69,13 @@ impl Route {
                 addresses.push(address.clone());
             }
         }
-        if let Some(last) = &self.last {
-            let exact = addresses.iter().position(|address| address == last);
-            let position = exact.or_else(|| addresses.iter().position(|it| is_same(it, last)));
-            addresses.rotate_left(position.map_or(0, |position| position + 1));
-        }
+        let position = |wanted: &str| {
+            let exact = addresses.iter().position(|address| address == wanted);
+            exact.or_else(|| addresses.iter().position(|address| is_same(address, wanted)))
+        };
+        let at_referrer = self.referrer.take().and_then(|referrer| position(&referrer));
+        let first = at_referrer.or_else(|| Some(position(self.last.as_ref()?)? + 1));
+        addresses.rotate_left(first.unwrap_or(0));
 
         // Behind a load balancer, all advertised addresses may be silent. The client must not wait for each in turn.
         let is_of_group = self.learnt().any(|address| split_host(address).1.is_some());
@@ -140,7 +145,9 @@ impl Route {
             return false;
         }
         self.is_doubtful = leader.is_none() && welcome.leader != Some(welcome.member);
-        if welcome.leader.is_some() {
+        let is_named = self.last == self.leader;
+        self.referrer = self.round.pop_front().filter(|_| is_named);
+        if welcome.leader.is_some() || is_named {
             self.left = Some(welcome.member);
         }
         self.end_choice();
@@ -233,6 +240,32 @@ mod tests {
             }
         }
         assert_eq!(used, [3, 1, 2]);
+    }
+
+    /// The members keep their views for ever, in each combination, and none of them can serve.
+    #[test]
+    fn a_client_uses_each_member_whichever_leaders_they_name() {
+        const COUNT: u64 = 5;
+        let members: Vec<(u64, String)> = (1..=COUNT).map(|id| (id, id.to_string())).collect();
+        for views in 0..(COUNT + 1).pow(COUNT as u32) {
+            let leader_of = |member: u64| views / (COUNT + 1).pow(member as u32 - 1) % (COUNT + 1);
+            let mut route = Route::new(vec!["1".to_owned()]);
+
+            // Each member may send the client to its leader once.
+            let mut used = Vec::new();
+            while used.len() < 2 * COUNT as usize {
+                let member = route.next().unwrap().0.parse().unwrap();
+                let leader = Some(leader_of(member)).filter(|id| *id != 0);
+                let welcome =
+                    Welcome { member, leader, members: members.clone(), ..Welcome::default() };
+                route.learn(&welcome);
+                if route.accepts(&welcome) {
+                    used.push(member);
+                }
+            }
+            let leaders: Vec<u64> = (1..=COUNT).map(leader_of).collect();
+            assert!((1..=COUNT).all(|it| used.contains(&it)), "leaders {leaders:?}: {used:?}");
+        }
     }
 
     #[test]
