@@ -7,8 +7,9 @@ use crate::common::{
 };
 use driftless_harness::reserve_port;
 use fastrand::Rng;
+use std::path::Path;
 use std::sync::atomic::AtomicBool;
-use std::thread;
+use std::{fs, iter, thread};
 
 const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 const READY: &str = "ready to serve client requests";
@@ -159,7 +160,7 @@ fn clients_keep_their_watches_leases_and_terms() {
 
     migration.migrate("n3", &[]);
     migration.cluster.expect_ready("n3");
-    std::fs::remove_dir_all(migration.cluster.data_dir("n3").join("member/etcd")).unwrap();
+    fs::remove_dir_all(migration.cluster.data_dir("n3").join("member/etcd")).unwrap();
     migration.migrate("n3", &[]);
     let revisions = migration.revisions("n1");
     assert_eq!(migration.revisions("n3"), revisions);
@@ -181,6 +182,48 @@ fn clients_keep_their_watches_leases_and_terms() {
     migration.hand_back("n3");
     migration.start("driftless", "n3", &[]);
     assert_eq!(migration.revisions("n3").len(), revisions.len() + 1);
+}
+
+/// The values exceed what a takeover keeps in memory, and what a member loads before it serves.
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn many_values_and_their_history_are_kept_and_their_first_files_are_closed() {
+    if !has_etcd() {
+        return;
+    }
+    let (mut migration, mut random) = (Migration::of_etcd(3, false), Rng::with_seed(1));
+    for number in 0..160 {
+        let value: String = iter::repeat_with(|| random.alphanumeric()).take(100_000).collect();
+        migration.etcdctl("n1", &["put", &(number % 60).to_string(), &value]);
+    }
+    let history = |migration: &Migration, name| {
+        ["--rev=50", "--rev=110", "--rev=161"].map(|revision| {
+            migration.etcdctl(name, &["get", "", "--prefix", revision])["kvs"].take()
+        })
+    };
+    let before = history(&migration, "n1");
+    assert_eq!(before.each_ref().map(|keys| keys.as_array().unwrap().len()), [49, 60, 60]);
+
+    // After a clean stop, the database has all values.
+    for name in NAMES {
+        migration.stop(name);
+        migration.start("driftless", name, &[]);
+        migration.cluster.expect_ready(name);
+    }
+    for name in NAMES {
+        assert!(history(&migration, name) == before, "{name}");
+        if driftless_harness::skip_without_linux("the open files are in /proc") {
+            continue;
+        }
+        let descriptors = format!("/proc/{}/fd", migration.cluster.process(name).pid());
+        eventually("the member closes etcd's database and its snapshot", || {
+            let files = fs::read_dir(&descriptors).unwrap().flatten();
+            let mut paths = files.filter_map(|file| fs::read_link(file.path()).ok());
+            let is_first =
+                |folder: &Path| folder.ends_with("snap") || folder.ends_with("snapshots");
+            paths.all(|path| !path.parent().is_some_and(is_first)).then_some(())
+        });
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! The log without faults.
 
+use crate::disk::{Disk, DiskFile};
 use crate::memory::MemoryDisk;
 use crate::{
     AcknowledgedState, Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, ReadError,
@@ -245,4 +246,22 @@ fn small_records_are_read_with_few_calls_and_large_ones_between_them_change_noth
         assert_eq!(read.len() as u64 == 3_001 - first, bytes_max == u64::MAX);
         assert!(disk.counters().operations - before <= 2 + read.len() as u64 / 50);
     }
+}
+
+/// The call for several records fails, as it would with a bad sector.
+#[test]
+fn the_small_records_before_an_unreadable_one_are_returned() {
+    const SEGMENT: &str = "segment-0000000000000001";
+    let disk = MemoryDisk::new();
+    let (groups, options) = ([(GROUP, members())], Options::small(1 << 20));
+    let mut log = Log::create(disk.clone(), &identity(), &groups, options).unwrap().log;
+    for index in 1..=20 {
+        log.append(&[record(1, index..=index, 100)]).unwrap();
+    }
+    let place = log.groups[&GROUP].entry_ranges_from(Index(11)).next().unwrap().place;
+    disk.open(SEGMENT).unwrap().set_len(place.offset).unwrap();
+
+    let read = log.read(GROUP, Index(1), Index(20), u64::MAX).unwrap();
+    assert_eq!(read, (1..=10).map(|index| entry(1, index, 100)).collect::<Vec<_>>());
+    assert!(log.read(GROUP, Index(11), Index(20), u64::MAX).is_err());
 }
