@@ -110,10 +110,7 @@ pub(crate) fn scan<F: DiskFile>(
             at += 1 + next;
             continue;
         }
-        let proof = match proof {
-            Some(proof) => proof,
-            None => prove(&segments[at..], offset, salt)?,
-        };
+        let proof = prove(&segments[at..], offset, salt)?;
         if proof.synced_through > sequence {
             let what = broken.unwrap_or("a durable record is missing");
             let file = segment_name(segment.id);

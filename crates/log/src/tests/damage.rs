@@ -226,6 +226,7 @@ fn a_damaged_payload_among_thousands_in_a_record_is_reported() {
     let contents = disk.contents(segment).unwrap();
     let offset = contents.windows(100).position(|bytes| bytes == damaged.payload).unwrap();
     assert!(disk.flip_byte(segment, offset as u64, 1));
+    assert!(!verify(&disk).end.unwrap().is_torn);
     let opened = Log::open(disk, None, options).unwrap();
     assert_eq!(opened.groups[0].damaged, [Position::new(1, 9)]);
     assert_eq!(opened.groups[0].trail.last(), Position::new(1, ENTRIES + 1));
