@@ -3,27 +3,46 @@
 //! A takeover pauses the cluster while it loads that database. A copy of the values in a temporary file would take
 //! longer than all the rest of the load.
 
+use crate::BackupError;
 use driftless_kv::{StoredValues, ValueStorage};
+use rustix::fs::{Mode, OFlags, openat};
 use std::collections::VecDeque;
 use std::fs::File;
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 /// Values that are at most this far apart in the database are read together.
 const GAP_BYTES_MAX: u64 = 1 << 10;
+/// An empty file beside a database in which a value has changed. The database has no checksums, so the next
+/// process would accept that value.
+const DAMAGE_MARK: &str = "db.damaged";
+const DAMAGE: &str = "a value in etcd's database has changed on the disk: migrate the other members, and \
+    replace this one. If it is the only member, restore a backup";
+
+/// Fails if a takeover has found that the database in the folder `snap` is damaged.
+pub(crate) fn check_no_damage_is_known(snap: &Path) -> Result<(), BackupError> {
+    let mark = snap.join(DAMAGE_MARK);
+    if mark.exists() {
+        return Err(BackupError::Unsupported(format!("{} shows that {DAMAGE}", mark.display())));
+    }
+    Ok(())
+}
 
 /// The storage of a builder that gets all of its values from one database. The database must not change afterwards.
 pub(crate) struct DatabaseValues {
     file: Arc<File>,
+    /// The folder of the database. A takeover moves it.
+    folder: Arc<File>,
     /// The offset and the length of each value that is not evicted yet. A builder evicts them in this order.
     resident: Mutex<VecDeque<(u64, usize)>>,
 }
 
 impl DatabaseValues {
-    pub(crate) fn new(file: Arc<File>) -> Self {
-        Self { file, resident: Mutex::default() }
+    pub(crate) fn new(file: Arc<File>, folder: Arc<File>) -> Self {
+        Self { file, folder, resident: Mutex::default() }
     }
 
     /// Notes the place of the builder's next value.
@@ -43,7 +62,8 @@ impl ValueStorage for DatabaseValues {
             places.push(Place { offset, from: narrow(from), length: narrow(length), checksum });
             from += length;
         }
-        Some(Arc::new(Evicted { file: Arc::clone(&self.file), places: places.into() }))
+        let (file, folder) = (Arc::clone(&self.file), Arc::clone(&self.folder));
+        Some(Arc::new(Evicted { file, folder, places: places.into() }))
     }
 
     fn request_transfer(&self) {}
@@ -58,6 +78,7 @@ impl ValueStorage for DatabaseValues {
 /// The values of one eviction.
 struct Evicted {
     file: Arc<File>,
+    folder: Arc<File>,
     places: Box<[Place]>,
 }
 
@@ -96,7 +117,7 @@ impl Evicted {
             for place in run {
                 let value = &bytes[(place.offset - offset) as usize..][..place.length as usize];
                 if crc32c::crc32c(value) != place.checksum {
-                    return Err(io::Error::new(io::ErrorKind::InvalidData, "it has changed"));
+                    return Err(io::ErrorKind::InvalidData.into());
                 }
                 let within = |at: usize| at.saturating_sub(place.from as usize).min(value.len());
                 values.extend_from_slice(&value[within(range.start)..within(range.end)]);
@@ -104,19 +125,35 @@ impl Evicted {
         }
         Ok(values)
     }
+
+    fn mark_as_damaged(&self) -> io::Result<()> {
+        let flags = OFlags::CREATE | OFlags::WRONLY | OFlags::CLOEXEC;
+        File::from(openat(&self.folder, DAMAGE_MARK, flags, Mode::RUSR | Mode::WUSR)?)
+            .sync_all()?;
+        self.folder.sync_all()
+    }
+
+    /// Ends the process with one of the server's exit codes: 1 allows a restart, and 2 does not.
+    fn stop(&self, error: &io::Error) -> ! {
+        if error.kind() != io::ErrorKind::InvalidData {
+            log::error!(
+                "this member stops, because it cannot read a value from etcd's database: {error}. \
+                 Check the disk of the data directory, and restart the member"
+            );
+            std::process::exit(1)
+        }
+
+        log::error!("this member stops, because {DAMAGE}");
+        if let Err(error) = self.mark_as_damaged() {
+            log::error!("do not start this member again: it cannot create {DAMAGE_MARK}: {error}");
+        }
+        std::process::exit(2)
+    }
 }
 
 impl StoredValues for Evicted {
     fn read(&self, range: Range<usize>) -> Vec<u8> {
-        self.try_read(range).unwrap_or_else(|error| {
-            // The database has no checksums, so the next start would accept a value that has changed.
-            log::error!(
-                "this member stops, because it cannot read a value from etcd's database again: \
-                 {error}. Do not start it with this data directory, which may be damaged: migrate \
-                 the other members, and replace this one"
-            );
-            std::process::exit(1)
-        })
+        self.try_read(range).unwrap_or_else(|error| self.stop(&error))
     }
 
     fn read_if_cached(&self, _: Range<usize>) -> Option<Vec<u8>> {
@@ -139,7 +176,7 @@ mod tests {
             checksum: crc32c::crc32c(value),
         };
         let places = [place(2, 0, b"first"), place(10, 5, b"second")].into();
-        let evicted = Evicted { file: Arc::clone(&file), places };
+        let evicted = Evicted { file: Arc::clone(&file), folder: Arc::clone(&file), places };
         assert_eq!(evicted.try_read(3..8).unwrap(), b"stsec");
 
         file.write_all_at(b"D", 15).unwrap();

@@ -2,7 +2,7 @@
 
 use crate::build_store::Loader;
 use crate::database::DatabaseFile;
-use crate::database_values::DatabaseValues;
+use crate::database_values::{DatabaseValues, check_no_damage_is_known};
 use crate::replay::replay;
 use crate::replay_members::replay_members;
 use crate::{Backup, BackupError};
@@ -15,6 +15,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::fs::File;
 use std::path::Path;
+use std::sync::Arc;
 
 const KNOWN_STORAGE_VERSIONS: [&str; 3] = ["3.5.", "3.6.", "3.7."];
 
@@ -23,6 +24,8 @@ const KNOWN_STORAGE_VERSIONS: [&str; 3] = ["3.5.", "3.6.", "3.7."];
 pub struct EtcdMember {
     /// Holds etcd's lock, unless etcd does.
     file: File,
+    /// The folder of the database.
+    folder: Arc<File>,
     is_in_use: bool,
     database: DatabaseFile,
     meta: Meta,
@@ -54,6 +57,7 @@ impl EtcdMember {
     }
 
     fn read(snap: &Path, folder: &Path, etcd_may_run: bool) -> Result<Self, BackupError> {
+        check_no_damage_is_known(snap)?;
         let path = snap.join("db");
         let failed = |error| BackupError::Io { path: path.clone(), error };
         let file = File::open(&path).map_err(failed)?;
@@ -119,6 +123,7 @@ impl EtcdMember {
         let revision = database.read(schema::revision)?;
         Ok(Self {
             file,
+            folder: Arc::new(File::open(snap).map_err(failed)?),
             is_in_use,
             database,
             meta,
@@ -219,7 +224,7 @@ impl EtcdMember {
     /// database. So keep this `EtcdMember`, which locks etcd out, for as long as the `Backup` is read.
     pub(crate) fn load_in_place(&self, values_directory: &Path) -> Result<Backup, BackupError> {
         assert!(!self.is_in_use, "etcd is stopped");
-        let values = DatabaseValues::new(self.database.file());
+        let values = DatabaseValues::new(self.database.file(), Arc::clone(&self.folder));
         self.replay_log(Loader::checked(&self.database, Some(values), values_directory)?, true)
     }
 

@@ -345,7 +345,7 @@ fn values_that_stay_in_the_database_are_those_of_the_original_store() {
 
         // No temporary file can be created in this directory.
         let database = DatabaseFile::unverified(file.path()).unwrap();
-        let in_place = Some(DatabaseValues::new(database.file()));
+        let in_place = Some(DatabaseValues::new(database.file(), database.file()));
         let loader = Loader::checked(&database, in_place, file.path()).unwrap();
         let mut loaded = loader.finish(0).unwrap();
         assert!(loaded.snapshot_bytes() > 2 * RESIDENT_BYTES_MAX as u64, "seed {seed}");

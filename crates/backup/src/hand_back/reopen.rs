@@ -1,7 +1,7 @@
 //! Hands back a member whose takeover has not ended: etcd continues with its own files.
 
 use super::{HandBackError, translate_entries};
-use crate::EtcdMember;
+use crate::{BackupError, EtcdMember};
 use driftless_etcd_files::wal::HardState;
 use driftless_member::data_dir::{EtcdDir, HandBack};
 use driftless_member::stopped::StoppedMember;
@@ -20,8 +20,10 @@ pub(super) fn reopen(directory: &EtcdDir, change: &HandBack) -> Result<(), HandB
         let log = directory.log(Some(change.wal_directory()));
         // The caller holds the lock of these files.
         let etcd = EtcdMember::open_beside_etcd(&directory.database(), &log);
-        let etcd =
-            etcd.map_err(|error| io::Error::other(format!("{error}. Use etcd's --wal-dir")))?;
+        let etcd = etcd.map_err(|error| match error {
+            BackupError::Wal(_) => io::Error::other(format!("{error}. Use etcd's --wal-dir")),
+            _ => io::Error::other(error),
+        })?;
         let files = directory.files(etcd.summary()).map_err(HandBackError::Open)?;
         let Rollback::Reopen { term, appends } = files.rollback() else {
             return Err(HandBackError::Unsupported(MUST_FINISH));

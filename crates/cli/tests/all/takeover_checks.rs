@@ -7,6 +7,7 @@ use crate::common::{
 };
 use rustix::process::Signal;
 use std::fs;
+use std::os::unix::fs::FileExt;
 use std::process::Output;
 use std::time::Duration;
 
@@ -237,5 +238,44 @@ fn a_disk_with_room_for_only_one_snapshot_is_refused_while_etcd_can_start() {
         let output = output.unwrap();
         let text = succeeded(&output) + &String::from_utf8_lossy(&output.stderr);
         assert!(text.contains("Driftless needs 136 MiB"), "{subcommand}: {text}");
+    }
+}
+
+/// A service manager may restart a member after any exit code.
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn a_value_that_changes_on_the_disk_of_the_donor_reaches_no_other_member() {
+    if !has_etcd() {
+        return;
+    }
+    let (mut migration, value) = (Migration::of_etcd(3, false), "first".repeat(100));
+    migration.etcdctl("n1", &["put", "first", &value]);
+    let before = migration.etcdctl("n2", &["get", "first"])["kvs"].take();
+    for key in 0..120 {
+        migration.etcdctl("n1", &["put", &key.to_string(), &"v".repeat(100_000)]);
+    }
+    migration.cluster.kill("n2");
+    migration.etcdctl("n1", &["put", "n2 lacks this", "v"]);
+    migration.cluster.kill("n3");
+    migration.migrate("n1", &[]);
+    migration.cluster.process("n1").expect(" keys at revision");
+
+    let path = migration.cluster.data_dir("n1").join("member/snap/db");
+    let (database, file) = (fs::read(&path).unwrap(), fs::File::options().write(true).open(&path));
+    let (file, windows) = (file.unwrap(), database.windows(value.len()));
+    // Free pages may have further copies.
+    for (offset, _) in windows.enumerate().filter(|(_, bytes)| *bytes == value.as_bytes()) {
+        file.write_all_at(b"F", offset as u64).unwrap();
+    }
+    migration.start("driftless", "n2", &[]);
+    migration.cluster.process("n1").expect("has changed on the disk");
+    assert_eq!(migration.cluster.process("n1").ended().code(), Some(2));
+
+    let restarted = run(&migration, "n1", "serve", &[]);
+    assert!(failed(&restarted, 2).contains("db.damaged shows that"));
+    migration.start("driftless", "n3", &[]);
+    for name in ["n2", "n3"] {
+        assert_eq!(migration.etcdctl(name, &["get", "first"])["kvs"], before);
+        assert_eq!(migration.etcdctl(name, &["get", "n2 lacks this"])["count"], 1);
     }
 }
