@@ -46,6 +46,7 @@ pub(crate) struct HealthyMajority {
     healthy: BTreeSet<NodeId>,
     /// The groups that must serve.
     groups: Vec<GroupId>,
+    has_chosen: bool,
     has_restarted: bool,
     /// How long the healthy members were no quorum, because a change of members had overtaken their choice.
     outage_us: u64,
@@ -110,10 +111,13 @@ impl HealthyMajority {
         0
     }
 
-    /// Heals one more member, or chooses the majority if the healed members suffice.
+    /// Heals one more member, or lets the healed members serve if they suffice. The majority is chosen only once.
     fn heal_or_choose(&mut self, system: &mut System<'_>) -> Result<u64, Breach> {
         if self.suffices(&mut system.cluster) || !self.heal_one(system)? {
-            self.choose(system);
+            if !self.has_chosen {
+                self.has_chosen = true;
+                self.choose(system);
+            }
             self.stage = Stage::Serving(system.cluster.now);
             return Ok(0);
         }
@@ -201,16 +205,17 @@ impl HealthyMajority {
         }
 
         // A change of members that was under way may need a further voter.
-        let has_grown = !self.suffices(&mut system.cluster) && self.heal_one(system)?;
+        let can_grow = !self.suffices(&mut system.cluster)
+            && system.cluster.current_members().any(|id| !self.healthy.contains(&id));
         ensure!(
-            has_grown,
+            can_grow,
             Liveness,
             "{why}{}\n  The healthy members are {}.",
             system.cluster.lasting,
             list(&self.healthy)
         );
         self.outage_us += waited_us;
-        self.stage = Stage::Serving(system.cluster.now);
+        self.stage = Stage::Healing;
         Ok(0)
     }
 
