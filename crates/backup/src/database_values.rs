@@ -143,8 +143,9 @@ impl Evicted {
             std::process::exit(1)
         }
 
+        let marked = self.mark_as_damaged();
         log::error!("this member stops, because {DAMAGE}");
-        if let Err(error) = self.mark_as_damaged() {
+        if let Err(error) = marked {
             log::error!("do not start this member again: it cannot create {DAMAGE_MARK}: {error}");
         }
         std::process::exit(2)

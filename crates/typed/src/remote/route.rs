@@ -19,7 +19,7 @@ pub(super) struct Route {
     /// The last member that the client has used and that knew a leader, or was named as one. Followers may not know yet
     /// that it has failed.
     left: Option<u64>,
-    /// The follower that has sent the client to the chosen member. The next round begins there, so that it skips nobody.
+    /// The follower that has redirected the client to its leader. The next round begins there, so that it skips no member.
     referrer: Option<String>,
     /// The addresses that remain in this round.
     round: VecDeque<String>,
