@@ -279,3 +279,29 @@ fn a_value_that_changes_on_the_disk_of_the_donor_reaches_no_other_member() {
         assert_eq!(migration.etcdctl(name, &["get", "n2 lacks this"])["count"], 1);
     }
 }
+
+#[test]
+fn an_only_member_with_a_damaged_database_keeps_its_data_until_the_mark_is_deleted() {
+    if !has_etcd() {
+        return;
+    }
+    let mut migration = Migration::of_etcd(1, false);
+    migration.etcdctl("n1", &["put", "key", "v"]);
+    let before = migration.etcdctl("n1", &["get", "key"])["kvs"].take();
+    migration.cluster.kill("n1");
+    let [from, to] = ["n1", "n2"].map(|name| migration.cluster.data_dir(name));
+    let mark = from.join("member/snap/db.damaged");
+    fs::write(&mark, "").unwrap();
+
+    let files = files_in(&from);
+    assert!(preflight(&migration, "n1", &[], false).contains("delete db.damaged"));
+    assert!(failed(&run(&migration, "n1", "serve", &[]), 2).contains("delete db.damaged"));
+    let imported =
+        driftless(["import", from.to_str().unwrap(), "--data-dir", to.to_str().unwrap()]);
+    assert!(failed(&imported, 1).contains("delete db.damaged"));
+    assert_eq!(files_in(&from), files);
+
+    fs::remove_file(mark).unwrap();
+    migration.start("driftless", "n1", &[]);
+    assert_eq!(migration.etcdctl("n1", &["get", "key"])["kvs"], before);
+}
