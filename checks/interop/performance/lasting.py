@@ -3,6 +3,7 @@
 import json
 import math
 import os
+import re
 import signal
 import threading
 import time
@@ -67,6 +68,12 @@ def measure(server: Server, stack: ExitStack) -> Figures:
             yield from figures
 
 
+def latest_term(cluster: Cluster) -> int:
+    """From the server logs. etcd's status has the term of its last applied entry, so it hides failed elections."""
+    logs = (place.run("cat", f"{place.folder}/m{i}.log") for i, place in enumerate(cluster.places))
+    return max(int(term) for log in logs for term in re.findall(r"\b(?:at|in) term (\d+)", log))
+
+
 def measure_fault(server: Server, name: str, network: Network) -> list[Figure]:
     def is_lock_free() -> bool:
         time.sleep(0.2)
@@ -93,5 +100,5 @@ def measure_fault(server: Server, name: str, network: Network) -> list[Figure]:
         return [
             Figure(name, served - killed, group="first put after the kill, s"),
             Figure(name, freed - granted, group="life of the lease, s"),
-            Figure(name, int(cluster.status(1)["raftTerm"]) - term, group="new terms"),
+            Figure(name, latest_term(cluster) - term, group="new terms"),
         ]
