@@ -200,13 +200,17 @@ impl HealthyMajority {
 
         let extra_us = if have_voters_served { self.typed_delay_us(system, since) } else { 0 };
         let waited_us = system.cluster.now - since;
-        if waited_us < SERVICE_TIMEOUTS * timeout_us + extra_us {
+        let service_us = SERVICE_TIMEOUTS * timeout_us;
+        if waited_us < service_us + extra_us {
             return Ok(CHECK_US);
         }
 
         // A change of members that was under way may need a further voter.
         let can_grow = !self.suffices(&mut system.cluster)
             && system.cluster.current_members().any(|id| !self.healthy.contains(&id));
+        if !can_grow && waited_us < on_slowest_clock_us(&system.cluster, service_us) + extra_us {
+            return Ok(CHECK_US);
+        }
         ensure!(
             can_grow,
             Liveness,
@@ -255,6 +259,14 @@ impl HealthyMajority {
         }
         Ok(())
     }
+}
+
+/// How long the slowest clock takes for this duration. A failed leader keeps its clock, and times its hand-over with it.
+fn on_slowest_clock_us(cluster: &Cluster<'_>, duration_us: u64) -> u64 {
+    const EXACT_PPM: u64 = 1_000_000;
+    let running = cluster.members.values().filter(|process| process.running.is_some());
+    let slowest_ppm = running.map(|process| process.clock.rate_ppm()).fold(EXACT_PPM, u64::min);
+    duration_us * EXACT_PPM / slowest_ppm
 }
 
 fn probe_typed_clients(system: &mut System<'_>, group: GroupId, since: WorldTime) -> Condition {

@@ -56,6 +56,21 @@ fn a_healthy_majority_of_hosts_serves() {
     campaign(100, on_hosts);
 }
 
+/// A full leader hands over only to a member that has had space for ten seconds, which it measures with its own clock.
+#[test]
+fn a_full_leader_with_a_slow_clock_hands_over_after_all_disks_were_full() {
+    campaign(10, |mut scenario| {
+        let target = Target::Leader(1);
+        let faults = [
+            (SECOND, Fault::ClockRate { target, rate_ppm: 500_000 }),
+            (2 * SECOND, Fault::FullDiskOfAll { for_us: 500 * MILLI, spare_bytes: 0 }),
+            (2_900 * MILLI, Fault::FullDisk { target, for_us: SECOND, spare_bytes: 0 }),
+        ];
+        scenario.plan.faults = faults.map(|(at_us, fault)| PlannedFault { at_us, fault }).into();
+        scenario
+    });
+}
+
 #[test]
 fn half_of_all_seeds_have_default_options() {
     let scenarios = (0..2_000).map(|seed| format!("{:?}", Scenario::draw(seed)));
