@@ -20,7 +20,7 @@ const GAP_BYTES_MAX: u64 = 1 << 10;
 /// process would accept that value.
 const DAMAGE_MARK: &str = "db.damaged";
 const DAMAGE: &str = "a value in etcd's database has changed on the disk: migrate the other members, and \
-    replace this one. If it is the only member, restore a backup, or delete db.damaged to accept that value";
+    replace this one. If it is the only member, restore a backup, or delete db.damaged to accept the damage";
 
 /// Fails if a takeover has found that the database in the folder `snap` is damaged.
 pub(crate) fn check_no_damage_is_known(snap: &Path) -> Result<(), BackupError> {

@@ -281,7 +281,7 @@ fn a_value_that_changes_on_the_disk_of_the_donor_reaches_no_other_member() {
 }
 
 #[test]
-fn an_only_member_with_a_damaged_database_keeps_its_data_until_the_mark_is_deleted() {
+fn an_only_member_marked_as_damaged_starts_with_its_data_once_the_mark_is_deleted() {
     if !has_etcd() {
         return;
     }

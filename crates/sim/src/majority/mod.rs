@@ -208,6 +208,8 @@ impl HealthyMajority {
         // A change of members that was under way may need a further voter.
         let can_grow = !self.suffices(&mut system.cluster)
             && system.cluster.current_members().any(|id| !self.healthy.contains(&id));
+
+        // A slow clock delays only the failure, so that it never lengthens an outage.
         if !can_grow && waited_us < on_slowest_clock_us(&system.cluster, service_us) + extra_us {
             return Ok(CHECK_US);
         }
