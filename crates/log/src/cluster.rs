@@ -4,12 +4,16 @@
 //! A member needs both before it has applied any entry. If its log is damaged, only its peers
 //! can help. The node replaces the file when an applied entry changes its content. When the
 //! log is opened, later entries of the log are added to it.
+//!
+//! Records wait for the file only if a member learns its bootstrap ID while its log is empty. Its first entries may be
+//! older than a recovery, and would then give it the former ID at its next start.
 
 use crate::api::KnownCluster;
 use crate::disk::Disk;
-use crate::error::{OpenError, is_full};
+use crate::error::{AppendError, OpenError, is_full};
 use crate::group::COPY;
 use crate::mirrored_file;
+use crate::options::PAGE;
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_codec::internal::is_successor_address;
 use driftless_codec::record::{EntryHead, StateHead};
@@ -25,32 +29,65 @@ pub(crate) const ADDRESSES: &str = "addresses";
 #[derive(Debug)]
 pub(crate) struct ClusterFile {
     known: KnownCluster,
-    is_written: bool,
+    state: FileState,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum FileState {
+    Written,
+    /// The file is written when there is space.
+    Outdated,
+    /// The file must be written before the next record.
+    Required,
 }
 
 impl ClusterFile {
     /// The content that was read from the file.
     pub(crate) fn of(known: KnownCluster) -> Self {
-        Self { known, is_written: true }
+        Self { known, state: FileState::Written }
     }
 
-    /// New content, which is not written yet.
-    pub(crate) fn unwritten(known: KnownCluster) -> Self {
-        Self { known, is_written: false }
+    /// Writes a file with this content. It fails on a full disk.
+    pub(crate) fn create<D: Disk>(disk: &D, known: KnownCluster) -> io::Result<Self> {
+        mirrored_file::replace(disk, ADDRESSES, &encode(&known))?;
+        Ok(Self::of(known))
+    }
+
+    /// Takes new content, which is not written yet.
+    pub(crate) fn replace(&mut self, known: KnownCluster, is_log_empty: bool) {
+        let has_new_id = known.founding.is_complete() && known.founding != self.known.founding;
+        if has_new_id && is_log_empty {
+            self.state = FileState::Required;
+        } else if self.state == FileState::Written {
+            self.state = FileState::Outdated;
+        }
+        self.known = known;
     }
 
     /// Writes the file, unless it is written already. A full disk is not an error.
     pub(crate) fn write<D: Disk>(&mut self, disk: &D) -> io::Result<()> {
-        if self.is_written {
+        if self.state == FileState::Written {
             return Ok(());
         }
         match mirrored_file::replace(disk, ADDRESSES, &encode(&self.known)) {
-            Err(error) if is_full(&error) => Ok(()),
-            written => {
-                self.is_written = written.is_ok();
-                written
-            }
+            Ok(()) => self.state = FileState::Written,
+            Err(error) if is_full(&error) => {}
+            Err(error) => return Err(error),
         }
+        Ok(())
+    }
+
+    /// Writes the file if it must precede the next record. Here, a full disk is an error.
+    pub(crate) fn write_if_required<D: Disk>(&mut self, disk: &D) -> Result<(), AppendError> {
+        if self.state != FileState::Required {
+            return Ok(());
+        }
+        self.write(disk).map_err(AppendError::Io)?;
+        if self.state == FileState::Required {
+            // Each of the two copies takes at least a page.
+            return Err(AppendError::Full { needed: 2 * PAGE, available: 0 });
+        }
+        Ok(())
     }
 }
 

@@ -94,7 +94,7 @@ impl From<Damage> for OpenError {
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum AppendError {
-    /// The disk is full. None of the records was written. Votes and terms still fit, and
+    /// The disk is full. None of the records was written. Votes and terms usually still fit, and
     /// entries will fit once there is space again.
     #[error(
         "the disk is full: {needed} bytes are needed and {available} may be used; free space, or \

@@ -4,8 +4,19 @@ pub use crate::notes::{Notes, replay_notes};
 pub use crate::rewrite::Copier;
 pub use crate::shared::{Compaction, Pin, SharedLog};
 
+use crate::api::KnownCluster;
+use crate::cluster::ClusterFile;
+use crate::disk::Disk;
+use crate::log::Log;
 use crate::snapshot::{FileName, SnapshotStore};
 use driftless_raft::GroupId;
+use std::io;
+
+/// Replaces the information about the cluster durably. Unlike [`Log::know_cluster`], it fails on a full disk.
+pub fn write_cluster<D: Disk>(log: &mut Log<D>, known: KnownCluster) -> io::Result<()> {
+    log.cluster = ClusterFile::create(&log.disk, known)?;
+    Ok(())
+}
 
 /// The snapshots on `disk`, which [`SnapshotStore::open`] has checked already.
 pub fn opened_store<D>(disk: D) -> SnapshotStore<D> {

@@ -19,7 +19,7 @@ use driftless_codec::record::{
     encoded_len,
 };
 use driftless_codec::{Entries, Entry};
-use driftless_raft::{GroupId, NodeId, TermRange};
+use driftless_raft::{GroupId, Index, NodeId, TermRange};
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -87,7 +87,8 @@ impl<D: Disk> Log<D> {
     /// `Full` and `TooLarge`, none of them is in the log.
     ///
     /// A record with a snapshot at position zero creates the group, with that membership.
-    /// Records without payloads still fit when the disk is too full for others.
+    /// Records without payloads still fit when the disk is too full for others, except as
+    /// [`Log::know_cluster`] says.
     pub fn append<R: Borrow<Record>>(&mut self, records: &[R]) -> Result<(), AppendError> {
         if records.is_empty() {
             return if self.poisoned { Err(AppendError::Poisoned) } else { Ok(()) };
@@ -99,10 +100,12 @@ impl<D: Disk> Log<D> {
         self.fill_ahead()
     }
 
-    /// Replaces the information about the cluster. A full disk is not an error: the file is
-    /// optional, and is written as soon as there is space.
+    /// Replaces the information about the cluster. A full disk is not an error: the file is written as soon as there
+    /// is space. If the log is empty and `cluster` has a new bootstrap ID, all records are refused with
+    /// [`AppendError::Full`] until then.
     pub fn know_cluster(&mut self, cluster: KnownCluster) -> io::Result<()> {
-        self.cluster = ClusterFile::unwritten(cluster);
+        let is_empty = self.groups.values().all(|group| group.last() == Index(0));
+        self.cluster.replace(cluster, is_empty);
         self.cluster.write(&self.disk)
     }
 
@@ -167,7 +170,10 @@ impl<D: Disk> Log<D> {
             return Err(AppendError::Poisoned);
         }
         self.draft(items);
-        let written = self.make_room(items).and_then(|()| self.write_or_roll_back(items));
+        let written = self
+            .write_required_cluster()
+            .and_then(|()| self.make_room(items))
+            .and_then(|()| self.write_or_roll_back(items));
         if written.is_err() {
             // Remove a group whose creation failed.
             for item in items {
@@ -185,6 +191,12 @@ impl<D: Disk> Log<D> {
         self.synced_through = self.sequence;
         self.apply_items(items);
         Ok(())
+    }
+
+    fn write_required_cluster(&mut self) -> Result<(), AppendError> {
+        let written = self.cluster.write_if_required(&self.disk);
+        self.poisoned |= matches!(written, Err(AppendError::Io(_)));
+        written
     }
 
     fn write_or_roll_back(&mut self, items: &[Item<'_>]) -> Result<(), AppendError> {

@@ -43,7 +43,7 @@ pub enum Property {
     /// A cluster with a witness elects a leader and commits writes after the loss of any one
     /// member, if the others were reachable and up to date.
     SurvivesOneLoss,
-    /// Votes do not wait for entries that do not fit on a full disk.
+    /// Votes do not wait for entries that do not fit on a full disk, unless the log is still empty.
     AppendsFit,
     /// Every request is answered exactly once.
     AnsweredOnce,

@@ -5,6 +5,7 @@ use crate::storage::disk::{
     ADMIN_SOCKET, INTENT_PREFIX, LOCK, RESTORING, RealDisk, SNAPSHOTS, START_FROM,
 };
 use driftless_node::codec::{Version, Versions};
+use driftless_node::log::internal::write_cluster;
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Membership, NodeId, Position};
@@ -226,7 +227,7 @@ fn create(
     let saved = snapshots.save_first(&state.meta, &state.sidecar, identity.incarnation, frozen);
     saved.map_err(io::Error::other)?;
     log.append(&[state.record]).map_err(io::Error::other)?;
-    log.know_cluster(state.cluster)?;
+    write_cluster(&mut log, state.cluster)?;
     log.idle().map_err(io::Error::other)?;
     drop(log);
     disk.remove(RESTORING)?;

@@ -1,10 +1,11 @@
 //! The information about the cluster that is available before the log is applied.
 
 use super::basics::{GROUP, create, members, open, record};
+use crate::error::is_full;
 use crate::group::COPY;
-use crate::internal::{Notes, SharedLog};
+use crate::internal::{Notes, SharedLog, write_cluster};
 use crate::memory::MemoryDisk;
-use crate::{Disk, KnownCluster, Log, Record, SnapshotMeta};
+use crate::{AppendError, Disk, KnownCluster, Log, Record, SnapshotMeta};
 use bytes::Bytes;
 use driftless_codec::internal::successor_address;
 use driftless_codec::{BootstrapId, Entry, EntryKind, Founders, PeerAddress};
@@ -119,4 +120,97 @@ fn copies_and_other_groups_say_nothing_about_the_cluster() {
     notes.replace_with_copy(GroupId(u64::MAX));
     log.append(&[original], &notes).unwrap();
     assert_eq!(open(&disk).identity.cluster.founding, BootstrapId::UNKNOWN);
+}
+
+/// A first entry that is committed, and has the bootstrap ID `id`.
+fn bootstrap_record(id: BootstrapId) -> Record {
+    let mut record = entry_record(1, EntryKind::PeerAddress, id.to_peer_address().encode());
+    record.hard_state.commit_index = Index(1);
+    record
+}
+
+fn known_by(founding: BootstrapId) -> KnownCluster {
+    KnownCluster { founding, ..KnownCluster::default() }
+}
+
+/// A member that joins receives entries from before a recovery. After a restart, it would take the former cluster's ID
+/// from them, and its own cluster would refuse it.
+#[test]
+fn the_first_entries_wait_for_the_bootstrap_id() {
+    let [former, recovered] = [7, 9].map(|it| BootstrapId::by(&members()).completed(it));
+    let mut refusals = 0;
+    for free_bytes in (0..=10_000).step_by(1_000) {
+        let disk = MemoryDisk::new();
+        let mut log = create(&disk);
+        disk.limit_bytes(Some(disk.used_bytes() + free_bytes));
+        log.know_cluster(known_by(recovered)).unwrap();
+        // Newer content with the same ID must precede the entries too.
+        let addresses = BTreeMap::from([(NodeId(2), "b:1".to_owned())]);
+        log.know_cluster(KnownCluster { addresses, ..known_by(recovered) }).unwrap();
+
+        let result = log.append(&[bootstrap_record(former)]);
+        disk.limit_bytes(None);
+        if let Err(error) = result {
+            assert!(matches!(error, AppendError::Full { .. }), "{error}");
+            refusals += 1;
+            log.append(&[bootstrap_record(former)]).unwrap();
+        }
+
+        drop(log);
+        disk.crash(free_bytes);
+        assert_eq!(open(&disk).identity.cluster.founding, recovered, "{free_bytes} free bytes");
+    }
+    assert!((1..11).contains(&refusals), "{refusals} refusals");
+}
+
+/// The caller drops the failed records, so later ones would leave a gap.
+#[test]
+fn a_failed_sync_of_the_bootstrap_id_ends_all_appends() {
+    let disk = MemoryDisk::new();
+    let mut log = create(&disk);
+    disk.limit_bytes(Some(disk.used_bytes()));
+    log.know_cluster(known_by(BootstrapId::by(&members()).completed(7))).unwrap();
+    disk.limit_bytes(None);
+
+    disk.fail_syncs(1);
+    assert!(matches!(log.append(&[record(1, 1..=1, 10)]), Err(AppendError::Io(_))));
+    assert!(matches!(log.append(&[record(1, 2..=2, 10)]), Err(AppendError::Poisoned)));
+}
+
+/// A recovery must not report success while the survivor still has the former ID.
+#[test]
+fn a_recovery_learns_that_its_bootstrap_id_did_not_fit() {
+    let [former, recovered] = [7, 9].map(|it| BootstrapId::by(&members()).completed(it));
+    let disk = MemoryDisk::new();
+    let mut log = create(&disk);
+    log.append(&[bootstrap_record(former)]).unwrap();
+
+    disk.limit_bytes(Some(disk.used_bytes()));
+    assert!(is_full(&write_cluster(&mut log, known_by(recovered)).unwrap_err()));
+    disk.limit_bytes(None);
+    assert_eq!(open(&disk.fork()).identity.cluster.founding, former);
+
+    write_cluster(&mut log, known_by(recovered)).unwrap();
+    drop(log);
+    disk.crash(1);
+    assert_eq!(open(&disk).identity.cluster.founding, recovered);
+}
+
+/// A member with a full disk must still vote, and store the deletions that free its space.
+#[test]
+fn records_do_not_wait_for_addresses_or_for_an_id_from_the_log() {
+    let founders = BootstrapId::by(&members());
+    let disk = MemoryDisk::new();
+    let mut log = create(&disk);
+    disk.limit_bytes(Some(disk.used_bytes()));
+
+    log.know_cluster(known_by(founders)).unwrap();
+    log.append(&[bootstrap_record(founders.completed(7))]).unwrap();
+    log.know_cluster(known_by(founders.completed(7))).unwrap();
+    let mut next = record(2, 2..=2, 10);
+    next.hard_state.commit_index = Index(1);
+    log.append(&[next]).unwrap();
+
+    assert!(!disk.names().contains(&"addresses".to_owned()));
+    assert_eq!(open(&disk).identity.cluster.founding, founders.completed(7));
 }

@@ -9,6 +9,7 @@ use crate::stall::Stall;
 use crate::standalone::{Launch, StandaloneHost, StandaloneMember, copy_of, failed};
 use driftless_host::internal::{Command, DIRECTORY, HostEvent, MemberEvent};
 use driftless_node::internal::{MemberOptions, cluster_after_recovery};
+use driftless_node::log::internal::write_cluster;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Log, Opened, Options};
 use driftless_node::raft::{GroupId, Membership, Moment, NodeId};
@@ -99,7 +100,7 @@ impl Site {
         let Opened { mut log, identity, groups } =
             Log::open(disk, None, self.log_options()).map_err(failed)?;
         let (record, _) = recovery(&identity, &groups[0]).map_err(failed)?;
-        log.know_cluster(cluster_after_recovery(&identity)).map_err(failed)?;
+        write_cluster(&mut log, cluster_after_recovery(&identity)).map_err(failed)?;
         log.append(&[record]).map(drop).map_err(failed)
     }
 

@@ -2,6 +2,7 @@
 //! crash before then leaves it half done.
 
 use crate::cluster::running::Running;
+use crate::cluster::single::GROUP;
 use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{SimEvent, SingleWork};
 use crate::engine::network::Process;
@@ -104,8 +105,10 @@ impl Cluster<'_> {
             LogJob::Append { record, .. } => Some(record.entries.payload_bytes()),
             _ => None,
         });
+        // The first entries of a member wait until its bootstrap ID is durable, which needs a new file.
+        let is_empty = single.log.span(GROUP).is_some_and(|(_, last)| last == Index(0));
         ensure!(
-            blocked_bytes.unwrap_or(0) == 0,
+            blocked_bytes.unwrap_or(0) == 0 || is_empty,
             AppendsFit,
             "member {id} gave its log entries that do not fit on its full disk"
         );
