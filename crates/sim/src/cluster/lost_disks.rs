@@ -23,7 +23,9 @@ impl Cluster<'_> {
             let knows =
                 member.durable.log_terms().last().index >= self.invariants.membership_index();
             let votes = voters.contains(id) && knows;
-            !membership.contains(*id) || is_back && (votes || !lost.was_voter)
+            // An uncommitted change already needs the members that it adds.
+            let mut possible = self.invariants.memberships_possible(&self.initial);
+            !possible.any(|it| it.contains(*id)) || is_back && (votes || !lost.was_voter)
         };
         let is_lost = |member: &&SimMember| {
             let is_unrecovered = member.lost.is_some_and(|lost| !is_whole(member, lost));
