@@ -20,7 +20,7 @@ pub(super) fn has_converged(system: &System<'_>) -> bool {
     };
     system.clients.are_done(&system.cluster)
         && system.operator.is_idle()
-        && system.cluster.joining_members().next().is_none()
+        && system.cluster.joining_members().all(|id| system.operator.has_excluded(id))
         && *membership == system.cluster.committed
         && !membership.is_joint()
         && system

@@ -173,6 +173,11 @@ impl Operator {
         self.quorum_loss.is_recovering
     }
 
+    /// Whether a recovery has removed `id`, which has not stopped yet.
+    pub(crate) fn has_excluded(&self, id: NodeId) -> bool {
+        self.quorum_loss.excluded_members.contains(&id)
+    }
+
     /// Ends the process of `id`, if it runs. The requests to the process are lost.
     pub(crate) fn stop_process(
         &mut self,
