@@ -35,6 +35,7 @@ stalls! {
     ShortTerms: "Two hosts with slow disks keep no leader under packet loss",
     MissedPromotion: "A re-admitted member misses its promotion while another disk is lost",
     WrongGuess: "Leaders step down in vain beside a failed voter and a slow disk",
+    HungLeaderAgain: "A typed client returns to a hung leader from another hung member",
     Leaders: "The leader changes again and again",
     HandOver: "A leader hands over to a member that cannot lead",
     DeadQuorum: "A change has made a group depend on a dead member",

@@ -3,6 +3,7 @@
 
 use crate::checks::service::works;
 use crate::cluster::Cluster;
+use crate::plan::outage::MemberFault;
 use crate::stall::Stall;
 use driftless_host::internal::host_of;
 use driftless_node::raft::internal::may_vote;
@@ -25,7 +26,9 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     let has_loss_with_many_groups = lasting.loss_percent.is_some()
         && cluster.host_settings.is_some_and(|hosts| hosts.groups >= 100);
     let is_slow_pair = working().count() == 2 && working().all(|(id, _)| has_slow_disk(id));
-    let has_short_terms = cluster.replicas(group).all(|(_, node)| {
+    let mut working_replicas =
+        cluster.replicas(group).filter(|(it, _)| works(cluster, it.process.member));
+    let has_short_terms = working_replicas.all(|(_, node)| {
         let raft = node.raft();
         let committed = raft.log_terms().term_at(raft.commit_index());
         committed.is_some_and(|term| raft.term().0 >= term.0 + SHORT_TERMS_MIN)
@@ -57,8 +60,17 @@ pub(crate) fn leaders_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     }
 }
 
-fn has_slow_disk(cluster: &Cluster<'_>, id: NodeId) -> bool {
+/// Whether a sync of `id` can take longer than an election timeout.
+pub(crate) fn has_slow_disk(cluster: &Cluster<'_>, id: NodeId) -> bool {
     cluster.lasting.disk_us.get(&id).is_some_and(|us| *us > cluster.plan.election_timeout_us)
+}
+
+/// The kind of the failure if the healthy voters of `group` serve, but a typed client gets no answer.
+pub(crate) fn typed_client_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
+    let hangs = |id| cluster.lasting.failed.get(&id) == Some(&MemberFault::HungMachine);
+    let leader_hangs = cluster.leader_of(group).is_some_and(|it| hangs(host_of(it.raft().id())));
+    let hung_members = cluster.replicas(group).filter(|(it, _)| hangs(it.process.member)).count();
+    if leader_hangs && hung_members > 1 { Stall::HungLeaderAgain } else { Stall::Majority }
 }
 
 /// The kind of the failure if the members of `group` with intact data are no quorum.

@@ -73,11 +73,13 @@ struct Probe {
     first_call: u64,
     has_written: bool,
     has_read: bool,
+    /// Whether the client has no way to a healthy member.
+    is_excused: bool,
 }
 
 impl Probe {
     fn is_served(&self) -> bool {
-        self.has_written && self.has_read
+        self.has_written && self.has_read || self.is_excused
     }
 }
 
@@ -187,8 +189,13 @@ impl RemoteClients<'_> {
         let mut are_served = true;
         for client in &mut self.clients {
             client.probe.take_if(|probe| probe.since != since);
-            let new =
-                Probe { since, first_call: client.submitted, has_written: false, has_read: false };
+            let new = Probe {
+                since,
+                first_call: client.submitted,
+                has_written: false,
+                has_read: false,
+                is_excused: false,
+            };
             are_served &= client.probe.get_or_insert(new).is_served();
         }
         are_served
@@ -197,7 +204,11 @@ impl RemoteClients<'_> {
     /// Sends the calls of a probe, unless they are open or served.
     fn send_probe(&mut self, cluster: &mut Cluster<'_>, streams: &mut Streams, index: usize) {
         let client = &mut self.clients[index];
-        let Some(probe) = client.probe.as_ref().filter(|probe| !probe.is_served()) else { return };
+        let Some(probe) = client.probe.as_mut().filter(|probe| !probe.is_served()) else { return };
+        if streams.is_stranded(cluster, index) {
+            probe.is_excused = true;
+            return;
+        }
         if client.calls.range(probe.first_call..).next().is_some() {
             return;
         }

@@ -1,6 +1,7 @@
 //! The virtual time that the work of a process takes, under the faults that slow it down.
 
 use crate::cluster::Cluster;
+use crate::cluster::host::start::COMPARE_EVERY_US;
 use crate::plan::impairment::ImpairmentKind;
 use driftless_node::raft::NodeId;
 
@@ -39,6 +40,11 @@ impl Cluster<'_> {
     /// The time of a job that reads or writes a snapshot, or opens a state machine.
     pub(super) fn file_job_us(&mut self, id: NodeId) -> u64 {
         self.disk_us(id) + self.slow_job_us()
+    }
+
+    /// Whether the next comparison can overtake each digest of host `id`, which takes as long as a sync.
+    pub(super) fn has_slow_digests(&self, id: NodeId) -> bool {
+        self.has_hosts() && self.lasting.disk_us.get(&id).is_some_and(|us| *us > COMPARE_EVERY_US)
     }
 
     /// The additional time of a job that saves a snapshot.

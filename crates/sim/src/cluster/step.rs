@@ -6,6 +6,7 @@ use crate::engine::event::{SimEvent, ToProcess};
 use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, Check, ensure};
 use crate::report::{HostSituation, Situation};
+use driftless_host::internal::host_of;
 use driftless_node::codec::frame::HelloRefusal;
 use driftless_node::internal::check_invariants;
 use driftless_node::log::Record;
@@ -225,12 +226,11 @@ impl Cluster<'_> {
                 _ => Situation::CallerRefused,
             }),
             _ => {
-                let differs = matches!(
-                    report,
-                    Report::StateDiffers { .. }
-                        | Report::StatesUndecided { .. }
-                        | Report::NotCompared { .. }
-                );
+                let differs = match *report {
+                    Report::StateDiffers { .. } | Report::StatesUndecided { .. } => true,
+                    Report::NotCompared { member } => !self.has_slow_digests(host_of(member)),
+                    _ => false,
+                };
                 ensure!(
                     !differs || self.has_spoiled_state,
                     SameState,

@@ -10,7 +10,7 @@ mod outsiders;
 mod quorum;
 
 use crate::checks::hosted_groups::describe_group;
-use crate::checks::open_failures::quorum_stall;
+use crate::checks::open_failures::{quorum_stall, typed_client_stall};
 use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
 use crate::describe::list;
@@ -226,15 +226,17 @@ impl HealthyMajority {
     }
 
     /// The time that does not count for typed clients. A client cannot be served before it has the address of a healthy
-    /// voter. It also doubles its wait during an outage, so it may stay as long again with a former leader. And its
-    /// addresses include processes that were never added, each of which it tries.
+    /// voter. It also doubles its wait during an outage, so it may stay as long again with a former leader. And it
+    /// may try each process that was never added, and each with a full disk. A full leader has used up most of the bound.
     fn typed_delay_us(&self, system: &System<'_>, since: WorldTime) -> u64 {
         let System { cluster, clients, .. } = system;
         let running = cluster.members.values().filter(|process| process.running.is_some());
-        let strangers = running.filter(|process| !cluster.committed.contains(process.id)).count();
+        let is_full = |id| cluster.lasting.failed.get(&id) == Some(&MemberFault::FullDisk);
+        let is_detour = |id| !cluster.committed.contains(id) || is_full(id);
+        let detours = running.filter(|process| is_detour(process.id)).count();
 
         let unaddressed_us = clients.readdressed_at().saturating_sub(since);
-        unaddressed_us + self.outage_us + strangers as u64 * CLIENT_FAILOVER_US
+        unaddressed_us + self.outage_us + detours as u64 * CLIENT_FAILOVER_US
     }
 
     /// Whether each healthy voter of `group` has served since this time. Sends the requests that are missing.
@@ -272,7 +274,8 @@ fn on_slowest_clock_us(cluster: &Cluster<'_>, duration_us: u64) -> u64 {
 }
 
 fn probe_typed_clients(system: &mut System<'_>, group: GroupId, since: WorldTime) -> Condition {
-    require(system.clients.probe_remotely(group, since), Stall::Majority, || {
+    let stall = typed_client_stall(&system.cluster, group);
+    require(system.clients.probe_remotely(group, since), stall, || {
         let members = describe_group(&system.cluster, group);
         format!("a typed client of group {} gets no answer.{members}", group.0)
     })

@@ -1,6 +1,7 @@
 //! The operations that must end under lasting faults, if the members that they need work.
 
 use crate::checks::hosted_groups::describe_group;
+use crate::checks::open_failures::has_slow_disk;
 use crate::checks::service::{owing_replicas, works};
 use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
@@ -135,7 +136,9 @@ impl LastRequests {
             Self::NotBegun => {
                 // A member whose disk stalls avoids leading.
                 let can_lead = |id: &NodeId| {
-                    *id != leader.id() && !cluster.lasting.disk_us.contains_key(&host_of(*id))
+                    *id != leader.id()
+                        && !cluster.lasting.disk_us.contains_key(&host_of(*id))
+                        && !is_deposed_as_candidate(cluster, leader, *id)
                 };
                 let target = voters.find(can_lead).filter(|_| !has_faster_rival(cluster, leader));
                 Self::Transfer(target.unwrap_or(leader.id())).next(cluster, group, leader)
@@ -153,6 +156,17 @@ impl LastRequests {
             _ => self,
         }
     }
+}
+
+/// Whether the election of `target` outlasts the timeout, while a member that is cut off from it grants pre-votes.
+fn is_deposed_as_candidate(cluster: &Cluster<'_>, leader: &Raft, target: NodeId) -> bool {
+    let membership = leader.membership();
+    let is_cut_off = |id: NodeId| {
+        let (one, other) = (host_of(target), host_of(id));
+        cluster.network.is_cut(one, other) || cluster.network.is_cut(other, one)
+    };
+    let votes_in_time = |id| !is_cut_off(id) && !has_slow_disk(cluster, host_of(id));
+    membership.iter().any(is_cut_off) && !membership.is_quorum(votes_in_time)
 }
 
 /// Whether the target of a transfer may need the vote of a slower disk than another candidate, which can then win

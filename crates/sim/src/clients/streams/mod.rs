@@ -19,7 +19,7 @@ use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::Bytes;
 use driftless_node::internal::lineage;
-use driftless_node::raft::{GroupId, Time};
+use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_typed::internal::{Caller, ConnectionId, InvalidFrame, KnownHosts, SocketOrder};
 use std::collections::BTreeMap;
 
@@ -43,6 +43,8 @@ struct HostClient {
     is_greeted: bool,
     /// Whether a host that was starting has greeted it with no addresses.
     has_empty_greeting: bool,
+    /// Whether any host has greeted it with addresses.
+    has_full_greeting: bool,
 }
 
 /// Bytes that one end of a stream has read; none if the stream has ended.
@@ -67,6 +69,7 @@ impl Streams {
                 sockets: BTreeMap::new(),
                 is_greeted: false,
                 has_empty_greeting: false,
+                has_full_greeting: false,
             }
         };
         Self {
@@ -79,6 +82,15 @@ impl Streams {
 
     pub(super) fn caller(&self, client: usize, group: GroupId) -> Caller {
         self.clients[client].known.caller(group)
+    }
+
+    /// Whether the only address of `client` leads to a failed host, which has never named the others.
+    pub(super) fn is_stranded(&self, cluster: &Cluster<'_>, client: usize) -> bool {
+        let client = &self.clients[client];
+        cluster.has_hosts()
+            && client.known.given() == [TEMPORARY_ADDRESS]
+            && !client.has_full_greeting
+            && cluster.lasting.failed.contains_key(&NodeId(1))
     }
 
     /// The number of streams that a client or a host has not closed.
@@ -241,6 +253,7 @@ impl HostClient {
         socket.accept(cluster.now, lineage, || {
             let addresses = client_addresses(cluster, host);
             self.has_empty_greeting |= addresses.is_empty();
+            self.has_full_greeting |= !addresses.is_empty();
             addresses
         })
     }

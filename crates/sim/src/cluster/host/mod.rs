@@ -3,7 +3,7 @@
 mod jobs;
 mod log_work;
 pub(crate) mod machine;
-mod start;
+pub(super) mod start;
 mod step;
 
 use crate::cluster::host::machine::{NextMachine, SharedMachine};

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The time from a command to the next comparison of its group.
-const COMPARE_EVERY_US: u64 = 3_000_000;
+pub(crate) const COMPARE_EVERY_US: u64 = 3_000_000;
 
 impl Cluster<'_> {
     pub(in crate::cluster) fn start_host(
