@@ -130,6 +130,17 @@ impl RoleState {
         self.change_to(context, Self::Follower(Follower::without_leader(election_deadline)));
     }
 
+    /// Ends a candidacy that the membership no longer allows. No election would renew its deadline.
+    pub(crate) fn end_forbidden_candidacy(
+        &mut self,
+        server: &ServerState,
+        context: &mut Context<'_>,
+    ) {
+        if matches!(self, Self::PreCandidate(_) | Self::Candidate(_)) && !server.may_campaign() {
+            self.end_candidacy(server, context);
+        }
+    }
+
     /// Stops being a candidate, in the same term.
     fn end_candidacy(&mut self, server: &ServerState, context: &mut Context<'_>) {
         let election_deadline = server.config.draw_election_deadline(context.moment);

@@ -83,6 +83,7 @@ impl Raft {
             server.membership_changed(context);
         }
         server.commit_through(context, last.index);
+        role.end_forbidden_candidacy(server, context);
         // Rule IS.8: reset the state machine with the snapshot's contents, once the log that begins
         // after it is durable.
         server.outbox.promise(term, Promise::Restore { snapshot: last });

@@ -118,6 +118,7 @@ stories! {
     delegate
     delegate_declined
     delegate_leader_lost
+    delegate_demotes_candidate
     found_old_term_counted
     found_removed_leader_counted
     found_late_snapshot
