@@ -88,6 +88,7 @@ impl Cluster<'_> {
         member.wiped.push((member.incarnation, durable.log_terms().clone()));
         (member.copy, member.join) = (None, None);
         member.damage = DiskDamage::None;
+        member.rotten_file = None;
         member.unrepaired.clear();
         if !hide {
             member.start_mode = start_mode;

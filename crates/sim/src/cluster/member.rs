@@ -48,6 +48,8 @@ pub(crate) struct SimMember {
     pub(crate) copy: Option<DiskCopy>,
     /// Whether its disk holds wrong data.
     pub(crate) damage: DiskDamage,
+    /// The file that was corrupted last. After a crash, the log may still refer to a snapshot that was replaced.
+    pub(crate) rotten_file: Option<String>,
     /// The damaged entries that the member has found, and has not written again. A snapshot or a truncation may
     /// drop them instead, and a crash before that is durable brings them back.
     pub(crate) unrepaired: BTreeSet<Position>,
@@ -125,6 +127,7 @@ impl SimMember {
             known_by: BTreeMap::new(),
             copy: None,
             damage: DiskDamage::None,
+            rotten_file: None,
             unrepaired: BTreeSet::new(),
             lost: None,
             is_removed: false,

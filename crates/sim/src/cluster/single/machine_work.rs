@@ -1,5 +1,6 @@
 //! The state machine and the snapshots of a member.
 
+use crate::cluster::member::DiskDamage;
 use crate::cluster::single::SnapshotWork;
 use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{SimEvent, SingleWork};
@@ -178,7 +179,13 @@ impl Cluster<'_> {
         if self.members[&id].disk.memory.is_off() {
             return Ok(JobOutcome::PowerLost);
         }
-        let is_damaged = self.members[&id].is_damaged();
+        let member = self.member(id);
+        if let Some(SnapshotDone::Loaded { result: Err(why) }) = &done
+            && member.rotten_file.as_ref().is_some_and(|name| why.contains(name))
+        {
+            member.damage = DiskDamage::Disk;
+        }
+        let is_damaged = member.is_damaged();
         if let (Some(index), Some(SnapshotDone::Loaded { result })) = (loads, &done)
             && !(is_damaged && result.is_err())
         {
