@@ -32,6 +32,7 @@ stalls! {
     Service: "A group does not serve under lasting faults",
     DistantWinner: "A member behind slow links wins each election against slow disks",
     TinyWindow: "A host with a tiny window does not catch up under packet loss",
+    Backlog: "Retries keep a tiny window to distant hosts full",
     ShortTerms: "Two hosts with slow disks keep no leader under packet loss",
     MissedPromotion: "A re-admitted member misses its promotion while another disk is lost",
     WrongGuess: "Leaders step down in vain beside a failed voter and a slow disk",

@@ -11,6 +11,7 @@ pub(crate) mod service;
 use crate::checks::convergence::{describe_members, has_converged, has_settled_comparisons};
 use crate::checks::hosted_groups::{check_new_groups, hosted_groups_converged};
 use crate::checks::idle_groups::IdleStage;
+use crate::checks::open_failures::agreement_stall;
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{Phase, SimEvent};
@@ -162,7 +163,7 @@ impl FinalChecks {
 /// Whether all groups have recovered, and no request is open.
 fn converged(system: &mut System<'_>) -> Condition {
     let agree = has_converged(system) && has_settled_comparisons(system);
-    require(agree, Stall::Agreement, || {
+    require(agree, agreement_stall(&system.cluster), || {
         "their logs or leaders differ, or requests are open.".into()
     })?;
     hosted_groups_converged(&system.cluster, &system.operator)

@@ -12,6 +12,9 @@ use driftless_node::raft::{GroupId, NodeId, Position, Raft};
 /// This many terms without a commit show that the members elect leaders, but lose them again.
 const SHORT_TERMS_MIN: u64 = 5;
 
+/// With this many uncommitted entries, a call through a tiny window times out long before its commit.
+const BACKLOG_MIN: u64 = 50;
+
 /// The kind of the failure if `group` does not serve.
 pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     let Cluster { plan, lasting, .. } = cluster;
@@ -22,7 +25,6 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
         2 * lasting.link_us(id) > plan.election_timeout_us
             && working().all(|(id, it)| it.term < last.term && has_slow_disk(id))
     };
-    let has_tiny_window = plan.inflight_messages_max == 1 && plan.message_bytes_max <= 100;
     let has_loss_with_many_groups = lasting.loss_percent.is_some()
         && cluster.host_settings.is_some_and(|hosts| hosts.groups >= 100);
     let is_slow_pair = working().count() == 2 && working().all(|(id, _)| has_slow_disk(id));
@@ -36,13 +38,28 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     let is_behind = |(_, last): (NodeId, Position)| working().any(|(_, other)| other > last);
     if cluster.has_hosts() && logs().any(is_distant_winner) {
         Stall::DistantWinner
-    } else if has_loss_with_many_groups && has_tiny_window && working().any(is_behind) {
+    } else if has_loss_with_many_groups && has_tiny_window(cluster) && working().any(is_behind) {
         Stall::TinyWindow
     } else if has_loss_with_many_groups && is_slow_pair && has_short_terms {
         Stall::ShortTerms
     } else {
         Stall::Service
     }
+}
+
+/// The kind of the failure if the members do not agree after the faults.
+pub(crate) fn agreement_stall(cluster: &Cluster<'_>) -> Stall {
+    let is_distant = cluster.has_hosts() && cluster.distance.latency_spread_us > 0;
+    if !is_distant || !has_tiny_window(cluster) {
+        return Stall::Agreement;
+    }
+    let mut leaders = cluster.workload_groups().into_iter().filter_map(|it| cluster.leader_of(it));
+    let has_backlog = |raft: &Raft| raft.last().index.0 >= raft.commit_index().0 + BACKLOG_MIN;
+    if leaders.any(|node| has_backlog(node.raft())) { Stall::Backlog } else { Stall::Agreement }
+}
+
+fn has_tiny_window(cluster: &Cluster<'_>) -> bool {
+    cluster.plan.inflight_messages_max == 1 && cluster.plan.message_bytes_max <= 100
 }
 
 /// The kind of the failure if the leader of `group` changes too often.
