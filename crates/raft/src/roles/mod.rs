@@ -130,7 +130,7 @@ impl RoleState {
         self.change_to(context, Self::Follower(Follower::without_leader(election_deadline)));
     }
 
-    /// Ends a candidacy that the membership no longer allows. No election would renew its deadline.
+    /// Ends a candidacy that the membership no longer allows. Its deadline would otherwise stay due for ever.
     pub(crate) fn end_forbidden_candidacy(
         &mut self,
         server: &ServerState,

@@ -7,8 +7,8 @@ use crate::system::System;
 use driftless_node::raft::Role;
 
 /// Whether all members of the main group are running, agree on one leader, log and membership, have applied
-/// all entries and are idle. Members that add themselves must have become voters. Processes
-/// that are not members (removed, or never added) may be running, but must not lead.
+/// all entries and are idle. Members that add themselves must have become voters, unless a recovery has removed them.
+/// Processes that are not members (removed, or never added) may be running, but must not lead.
 pub(super) fn has_converged(system: &System<'_>) -> bool {
     let Some(leader) = system.cluster.leader() else { return false };
     let Some(running) = &system.cluster.members[&leader].running else { return false };

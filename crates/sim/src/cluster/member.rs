@@ -48,8 +48,9 @@ pub(crate) struct SimMember {
     pub(crate) copy: Option<DiskCopy>,
     /// Whether its disk holds wrong data.
     pub(crate) damage: DiskDamage,
-    /// The file that was corrupted last. After a crash, the log may still refer to a snapshot that was replaced.
-    pub(crate) rotten_file: Option<String>,
+    /// The name and the content of the file that was corrupted last. After a crash, the log may still refer to a
+    /// snapshot that was replaced.
+    pub(crate) rotten_file: Option<(String, Vec<u8>)>,
     /// The damaged entries that the member has found, and has not written again. A snapshot or a truncation may
     /// drop them instead, and a crash before that is durable brings them back.
     pub(crate) unrepaired: BTreeSet<Position>,

@@ -30,7 +30,7 @@ pub(super) fn rot(system: &mut System<'_>, id: NodeId, pick: u64) {
         }
         disk.flip_byte(name, offset, mask);
         member.damage = DiskDamage::Disk;
-        member.rotten_file = Some(name.clone());
+        member.rotten_file = disk.contents(name).map(|contents| (name.clone(), contents));
         system.cluster.count(Situation::Rot);
         system.cluster.log(|| format!("byte {offset} of {name} of member {id} is corrupted"));
         if random.chance(3, 4) {

@@ -227,7 +227,8 @@ impl HealthyMajority {
 
     /// The time that does not count for typed clients. A client cannot be served before it has the address of a healthy
     /// voter. It also doubles its wait during an outage, so it may stay as long again with a former leader. And it
-    /// may try each process that was never added, and each with a full disk. A full leader has used up most of the bound.
+    /// may try each process that was never added, and each with a full disk, even after the ten seconds for which a
+    /// full leader waits before it hands over.
     fn typed_delay_us(&self, system: &System<'_>, since: WorldTime) -> u64 {
         let System { cluster, clients, .. } = system;
         let running = cluster.members.values().filter(|process| process.running.is_some());

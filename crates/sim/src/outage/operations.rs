@@ -158,15 +158,21 @@ impl LastRequests {
     }
 }
 
-/// Whether the election of `target` outlasts the timeout, while a member that is cut off from it grants pre-votes.
+/// Whether the election of `target` outlasts the timeout, while a voter that is cut off from it grants pre-votes.
 fn is_deposed_as_candidate(cluster: &Cluster<'_>, leader: &Raft, target: NodeId) -> bool {
     let membership = leader.membership();
-    let is_cut_off = |id: NodeId| {
-        let (one, other) = (host_of(target), host_of(id));
+    let are_cut = |one: NodeId, other: NodeId| {
+        let (one, other) = (host_of(one), host_of(other));
         cluster.network.is_cut(one, other) || cluster.network.is_cut(other, one)
     };
-    let votes_in_time = |id| !is_cut_off(id) && !has_slow_disk(cluster, host_of(id));
-    membership.iter().any(is_cut_off) && !membership.is_quorum(votes_in_time)
+    let votes_in_time = |id| !are_cut(target, id) && !has_slow_disk(cluster, host_of(id));
+    let grants_pre_vote = |id| {
+        membership.is_voter(id)
+            && !cluster.lasting.is_dead(host_of(id))
+            && are_cut(target, id)
+            && !are_cut(leader.id(), id)
+    };
+    membership.iter().any(grants_pre_vote) && !membership.is_quorum(votes_in_time)
 }
 
 /// Whether the target of a transfer may need the vote of a slower disk than another candidate, which can then win

@@ -181,7 +181,9 @@ impl Cluster<'_> {
         }
         let member = self.member(id);
         if let Some(SnapshotDone::Loaded { result: Err(why) }) = &done
-            && member.rotten_file.as_ref().is_some_and(|name| why.contains(name))
+            && let Some((name, contents)) = &member.rotten_file
+            && why.contains(name)
+            && member.disk.memory.contents(name).as_ref() == Some(contents)
         {
             member.damage = DiskDamage::Disk;
         }
