@@ -151,6 +151,8 @@ impl Nemesis {
     /// Stops a member and starts it with the newer release. Returns a description.
     pub(crate) async fn upgrade(&mut self, at: usize) -> Result<String, Error> {
         let name = self.launcher.members[at].name.clone();
+        // The last round may just have restarted it, and SIGTERM kills a process that has no handler yet.
+        self.wait_for_metric(usize::MAX, at, RAFT_LAST, 1, Instant::now(), super::TIMEOUT).await?;
         self.update_metrics().await;
         if !self.processes[at].stop().await.is_some_and(|end| end.success()) {
             return Err(Error::check(format!("{name} did not stop normally")));
