@@ -58,7 +58,7 @@ def released(pattern):
 def earlier_release():
     program = TARGET / "upgrade/driftless-c6999dd3"
     if not program.exists():
-        pytest.skip("release 0.1.2 is missing: `cargo xtask upgrade` builds it")
+        pytest.skip("release 0.1.2 is missing: `cargo xtask upgrade --build c6999dd3` builds it")
     return program
 
 

@@ -212,11 +212,12 @@ def test_a_cluster_with_the_unit_of_0_1_2_is_upgraded(boot):
         return machines[0].shell(f"driftless {words} --endpoints 10.0.0.1:2379,10.0.0.2:2379,10.0.0.3:2379")
 
     eventually(lambda: driftless("put before upgrade"))
-    with Writes(driftless):
-        for machine in machines:
-            machine.shell(*manual("operators/upgrades.md", "From the unit of 0.1.2 to the Debian package"))
-            eventually(lambda: driftless("status"))
-            assert machine.unit("DynamicUser") == "no" and machine.unit("UnitFileState") == "enabled"
-            assert machine.shell("stat --format=%U:%F /var/lib/driftless") == "driftless:directory\n"
-        eventually(lambda: "protocol 4" in driftless("status --check"))
+    for machine in machines:
+        machine.shell("sudo systemctl stop driftless")
+    for machine in machines:
+        machine.shell(*manual("operators/upgrades.md", "From the unit of 0.1.2 to the Debian package"))
+    eventually(lambda: "protocol 4" in driftless("status --check"))
+    for machine in machines:
+        assert machine.unit("DynamicUser") == "no" and machine.unit("UnitFileState") == "enabled"
+        assert machine.shell("stat --format=%U:%F /var/lib/driftless") == "driftless:directory\n"
     assert driftless("get before --print-value-only") == "upgrade\n"

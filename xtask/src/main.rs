@@ -9,7 +9,6 @@ mod differences;
 mod fuzz;
 mod h2spec;
 mod imports;
-mod interface;
 mod links;
 mod messages;
 mod mutations;
@@ -17,6 +16,7 @@ mod page;
 mod paper;
 mod readme;
 mod release;
+mod released_programs;
 mod rule_mutation_table;
 mod rule_mutations;
 mod search;
@@ -50,9 +50,6 @@ Development commands of this workspace.
   cargo xtask imports [--write]     checks the dependencies between the packages (the table in
                                     xtask/src/imports/packages.rs), and that each names its product;
                                     --write updates crates/README.md
-  cargo xtask interface             compares the public items with those of the last release, and compiles
-                                    the programs of all releases; needs cargo-semver-checks.
-                                    --describe DIR only describes the last release, for a cache
   cargo xtask page --out DIR        writes the lesson of `driftless play` as static files, which can be
                                     served anywhere; needs the target wasm32-unknown-unknown
   cargo xtask paper [--write]       checks that every rule of the paper and the thesis has its code
@@ -62,6 +59,8 @@ Development commands of this workspace.
                                     that a test detects it; --write updates the catalogue of faults,
                                     --node [NUMBERS] builds only those of xtask/node_mutations.toml
   cargo xtask readme                checks the first commands of the README
+  cargo xtask released-programs     compiles the examples of the last release and the programs of its
+                                    manual with this version
   cargo xtask seeds [MINUTES] [SEED]
                                     simulates members, hosts and a typed state machine for 10 MINUTES,
                                     from a random SEED on; --typed SEED prints one run of the latter
@@ -70,11 +69,11 @@ Development commands of this workspace.
   cargo xtask tidy                  checks file headers, links in documents (to files, code and moments
                                     of the lesson), references to the manual in messages, and file lengths
   cargo xtask upgrade [ROUNDS] [COMMIT]
-                                    builds an earlier release (by default each one), and
-                                    upgrades its members to this version under load, in 20 ROUNDS;
-                                    then the same once for applications on the library
-  cargo xtask upgrade --build [COMMIT]
-                                    only builds an earlier release (by default each one)
+                                    builds the last release, or COMMIT, and upgrades its members
+                                    to this version under load, in 20 ROUNDS; then the same
+                                    once for applications on the library
+  cargo xtask upgrade --build COMMIT
+                                    only builds that release
 ";
 
 /// The problems that a command has found. Empty if there are none.
@@ -127,10 +126,6 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         ["h2spec"] => h2spec::run(&workspace)?,
         ["imports"] => imports::check(&workspace)?,
         ["imports", "--write"] => imports::write(&workspace)?,
-        ["interface"] => interface::check(&workspace)?,
-        ["interface", "--describe", into] => {
-            interface::describe_last_release(&workspace, into.as_ref())?
-        }
         ["page", "--out", out] => page::run(&workspace, out)?,
         ["site", "--out", out] => site::run(&workspace, out, true)?,
         ["site", "--out", out, "--without-lesson"] => site::run(&workspace, out, false)?,
@@ -141,19 +136,19 @@ fn run(words: &[&str]) -> Result<Option<Findings>, Failure> {
         ["mutations", "--node", only @ ..] => mutations::run_node(&workspace, only)?,
         ["mutations", "--write"] => mutations::run(&workspace, true)?,
         ["readme"] => readme::check(&workspace)?,
+        ["released-programs"] => released_programs::check(&workspace)?,
         ["seeds"] => seeds::search(&workspace, "10", None)?,
         ["seeds", "--typed", seed] => seeds::replay_typed(&workspace, seed)?,
         ["seeds", minutes] => seeds::search(&workspace, minutes, None)?,
         ["seeds", minutes, first] => seeds::search(&workspace, minutes, Some(first))?,
         ["tidy"] => tidy::check(&workspace)?,
-        ["upgrade"] => upgrade::run(&workspace, None, "20")?,
-        ["upgrade", "--build"] => upgrade::build_all(&workspace)?,
+        ["upgrade"] => upgrade::run(&workspace, &release::last(&workspace)?, "20")?,
         ["upgrade", "--build", release] => {
             upgrade::build_if_missing(&workspace, release)?;
             Findings::new()
         }
-        ["upgrade", rounds] => upgrade::run(&workspace, None, rounds)?,
-        ["upgrade", rounds, release] => upgrade::run(&workspace, Some(release), rounds)?,
+        ["upgrade", rounds] => upgrade::run(&workspace, &release::last(&workspace)?, rounds)?,
+        ["upgrade", rounds, release] => upgrade::run(&workspace, release, rounds)?,
         _ => return Ok(None),
     };
     Ok(Some(findings))

@@ -6,12 +6,13 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// The commits of all releases, the newest first. The changelog has them in headings such as
-/// `## 0.1.3 (fe0b28bd, 2026-12-29)`.
-pub(crate) fn commits(changelog: &str) -> Vec<&str> {
+/// The commit of the last release. The changelog has it in a heading such as `## 0.1.3 (fe0b28bd, 2026-12-29)`.
+pub(crate) fn last(workspace: &Workspace) -> Result<String, Failure> {
+    let changelog = workspace.read("CHANGELOG.md")?;
     let notes = changelog.lines().filter_map(|line| line.strip_prefix("## ")?.split_once('('));
-    let words = notes.filter_map(|(_, note)| note.split([',', ')']).next());
-    words.filter(|word| word.chars().all(|it| it.is_ascii_hexdigit())).collect()
+    let mut words = notes.filter_map(|(_, note)| note.split([',', ')']).next());
+    let commit = words.find(|word| word.chars().all(|digit| digit.is_ascii_hexdigit()));
+    Ok(commit.ok_or("CHANGELOG.md names no release")?.to_owned())
 }
 
 /// Whether a release has this file or folder.

@@ -12,37 +12,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Where the archives of the released data are; their names are the commits.
-const RELEASES: &str = "checks/released";
 /// The programs of a release that are upgraded.
 const PROGRAMS: [&str; 2] = ["driftless", "counter"];
 /// An example of this version, which is also built with each release that has the typed interface.
 const TYPED_EXAMPLE: &str = "typed_tickets";
-
-/// Upgrades from `release`, by default from each one, in this number of rounds.
-pub(crate) fn run(
-    workspace: &Workspace,
-    release: Option<&str>,
-    rounds: &str,
-) -> Result<Findings, Failure> {
-    let releases = match release {
-        Some(release) => vec![release.to_owned()],
-        None => releases(workspace)?,
-    };
-    let mut findings = vec![];
-    for release in releases {
-        findings.extend(upgrade(workspace, &release, rounds)?);
-    }
-    Ok(findings)
-}
-
-/// Builds the programs of each release, unless they exist.
-pub(crate) fn build_all(workspace: &Workspace) -> Result<Findings, Failure> {
-    for release in releases(workspace)? {
-        build_if_missing(workspace, &release)?;
-    }
-    Ok(vec![])
-}
 
 /// Builds the programs of one release, unless they exist.
 pub(crate) fn build_if_missing(workspace: &Workspace, release: &str) -> Result<(), Failure> {
@@ -55,7 +28,8 @@ pub(crate) fn build_if_missing(workspace: &Workspace, release: &str) -> Result<(
     Ok(())
 }
 
-fn upgrade(workspace: &Workspace, release: &str, rounds: &str) -> Result<Findings, Failure> {
+/// Upgrades from `release`, in this number of rounds.
+pub(crate) fn run(workspace: &Workspace, release: &str, rounds: &str) -> Result<Findings, Failure> {
     build_if_missing(workspace, release)?;
     let [server, counter] = PROGRAMS.map(|name| program_of(workspace, name, release));
     let typed = typed_program_of(workspace, release)?;
@@ -93,12 +67,6 @@ fn typed_program_of(workspace: &Workspace, release: &str) -> Result<Option<PathB
 
 fn typed_source() -> String {
     format!("crates/driftless/examples/{TYPED_EXAMPLE}.rs")
-}
-
-fn releases(workspace: &Workspace) -> Result<Vec<String>, Failure> {
-    let archives = fs::read_dir(workspace.path(RELEASES))?;
-    let names = archives.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-    Ok(names.filter_map(|name| Some(name.strip_suffix(".tar.gz")?.to_owned())).collect())
 }
 
 /// Builds the programs of `release`, and the typed example as `typed`. It shares the compiled

@@ -1,4 +1,4 @@
-//! The interface of a product as lines of text, and its comparison with the recorded releases.
+//! The interface of a product as lines of text, and its comparison with the record of the last release.
 //!
 //! The tests of the server and of the library both include this file. `../README.md` describes the
 //! records beside it.
@@ -19,7 +19,7 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// Reads the records of all releases of `product`.
+    /// Reads the record of `product`. While a release is being recorded, that is the record of the previous one.
     pub(crate) fn of(product: &str) -> Self {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../checks/released/interface");
         let commit = std::env::var(RECORD_VARIABLE).ok();

@@ -114,19 +114,18 @@ fn hung(name: &str) {
 }
 
 fn mixed_versions() {
-    let release = Path::new(DRIFTLESS).with_file_name("../upgrade/driftless-b9ccd0d");
+    let release = Path::new(DRIFTLESS).with_file_name("../upgrade/driftless-44e09251");
     if !release.exists() {
-        return report_skipped("the earlier release is missing: `cargo xtask upgrade` builds it");
+        return report_skipped("the last release is missing: `cargo xtask upgrade` builds it");
     }
     let release = release.to_str().expect("UTF-8");
     let adapt =
         |_: &_, name: &str, serve| if name == "n3" { run_by(release, &[], &serve) } else { serve };
     let mut cluster = three_with(&[], adapt);
     cluster.expect(&Expected::degraded(MixedVersions, "n3", 1));
-    // The members exchange their measurements through the leader, which this release cannot do.
+    // The members exchange their measurements through the leader.
     super::make_leader(&cluster, "n3");
-    // So n2 knows nothing of n1, and does not count it.
-    cluster.expect(&Expected::degraded(MixedVersions, "n3", 1).observed_by(None));
+    cluster.expect(&Expected::degraded(MixedVersions, "n3", 1));
     cluster.stop("n3");
     let upgraded = cluster.command("n3", "new", &cluster.initial_cluster(3), &TIMING);
     cluster.running.push(("n3".to_owned(), Process::spawn(upgraded)));
