@@ -51,7 +51,7 @@ async fn options<A: App>(builder: Builder<Typed<A>>, time: Duration) -> Outcome 
     let builder = builder.options(options).tls(tls).listen_for_clients(port).join().witness();
     let builder = builder.apply_bytes_max(1).cache_bytes_max(1).pending_bytes_max(1);
     let builder = builder.retained_entries(1).snapshot_every_bytes(1);
-    builder.heartbeat_interval(time).quiesce_after(time).start()?;
+    builder.heartbeat_interval(time).quiesce_after(time).start()?.stop().await;
     Ok(())
 }
 

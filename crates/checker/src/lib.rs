@@ -98,7 +98,3 @@ pub use search::{Counterexample, Limits, SearchReport, Step, search};
 pub use setup::{disk, empty_disk};
 pub use state::{NEW_DISK, State};
 pub use violation::{Invariant, Violation};
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `SearchReport`")]
-pub type Report = crate::SearchReport;

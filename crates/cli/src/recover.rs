@@ -4,8 +4,8 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
+use driftless::{RecoverError, Recovered, recover};
 use driftless_member::data_dir::DataDir;
-use driftless_server::{RecoverError, Recovered, recover};
 use serde_json::json;
 use std::path::PathBuf;
 

@@ -55,20 +55,6 @@ impl EntryKind {
     }
 }
 
-/// The names of the first release.
-#[allow(non_upper_case_globals, reason = "they were variants")]
-impl EntryKind {
-    /// The former name of [`EntryKind::PeerAddress`].
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `PeerAddress`")]
-    pub const Contact: Self = Self::PeerAddress;
-
-    /// The former name of [`EntryKind::Placeholder`].
-    #[doc(hidden)]
-    #[deprecated(note = "renamed to `Placeholder`")]
-    pub const Bare: Self = Self::Placeholder;
-}
-
 /// One entry. Cloning shares the payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {

@@ -14,9 +14,6 @@
 //! for it.
 
 pub use crate::append::AppendHead;
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use crate::former_names::{Given, Lives, Standing};
 pub use crate::frame_parts::{FRAME_BYTES_MAX, FRAME_VERSION, HEADER_BYTES};
 pub use crate::hello::{BootHistory, DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply, Setup};
 pub use crate::leader_requests::{LeaderReply, LeaderRequestRefusal};

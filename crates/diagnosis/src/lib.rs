@@ -26,7 +26,3 @@ pub use facts::*;
 pub use judge::{Refusal, duration, judge, may_stop};
 pub use report::*;
 pub use verdict::*;
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `StatusReport`")]
-pub type Report = crate::StatusReport;

@@ -145,7 +145,6 @@ mod clock;
 mod cluster_id;
 mod consensus;
 mod error;
-mod former_names;
 mod handle;
 mod host;
 mod inbox;
@@ -187,8 +186,6 @@ pub use driftless_typed::{
     TimerId, Typed,
 };
 pub use error::{NodeFailure, StartError};
-#[doc(hidden)]
-pub use former_names::*;
 pub use handle::{Applied, Handle};
 pub use host::{GroupError, Groups, Host, HostClient, LocalHosts};
 pub use inbox::RequestHandler;

@@ -164,10 +164,6 @@ impl Reader {
         self.readable(&state, request).map(read).transpose()
     }
 
-    /// Does nothing. In release 0.1.1, this was a hint that the keys are read next.
-    #[doc(hidden)]
-    pub fn prefetch<'k>(&self, _keys: impl Iterator<Item = &'k [u8]>) {}
-
     /// Checks that the user may read this range, and that its revision is readable.
     #[inline]
     fn readable(&self, state: &StoreState, request: &RangeRequest) -> Result<At, ReadError> {

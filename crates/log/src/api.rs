@@ -137,10 +137,6 @@ pub struct Recovered {
     pub damaged: Vec<Position>,
 }
 
-/// The former name of [`AcknowledgedState`].
-#[deprecated(note = "renamed to `AcknowledgedState`")]
-pub type Shown = AcknowledgedState;
-
 /// The information about the cluster that a data directory contains besides the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KnownCluster {

@@ -16,7 +16,6 @@ mod compact;
 pub mod disk;
 #[doc(hidden)]
 pub mod error;
-mod former_names;
 mod group;
 mod identity;
 #[doc(hidden)]
@@ -47,8 +46,6 @@ pub use disk::{Disk, DiskFile};
 #[doc(hidden)]
 pub use driftless_codec as codec;
 pub use error::{AppendError, Damage, OpenError, ReadError};
-#[doc(hidden)]
-pub use former_names::*;
 pub use log::Log;
 pub use open::Opened;
 pub use options::Options;

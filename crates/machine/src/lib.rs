@@ -7,7 +7,6 @@
 #![forbid(unsafe_code)]
 
 use bytes::Bytes;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The position of a log entry that a state machine has applied.
@@ -258,12 +257,6 @@ pub trait StateMachine: Send + 'static {
     {
         let _ = reader;
         Vec::new()
-    }
-
-    /// Members do not call this method.
-    #[doc(hidden)]
-    fn snapshot_doubt(&self) -> Option<Arc<OnceLock<String>>> {
-        None
     }
 
     /// A command that must precede all others, until the initial command of some member was

@@ -31,7 +31,6 @@
 mod apply;
 mod comparison;
 mod envelope;
-mod former_names;
 #[doc(hidden)]
 pub mod internal;
 mod membership;
@@ -57,9 +56,6 @@ pub use driftless_log as log;
 pub use driftless_machine as machine;
 pub use driftless_raft as raft;
 pub use envelope::command_in;
-#[doc(hidden)]
-#[allow(deprecated)]
-pub use former_names::*;
 #[doc(inline)]
 pub use node::Node;
 pub use node::machine_port::{applied_position, apply_detached, apply_inline, try_apply_inline};

@@ -123,7 +123,6 @@ mod context;
 mod display;
 mod driver_input;
 pub mod effect;
-mod former_names;
 pub mod input;
 #[doc(hidden)]
 pub mod internal;
@@ -155,7 +154,6 @@ pub use change::{Change, ChangeRefusal};
 pub use effect::{
     Effect, Effects, Persist, ReadRefusal, Refusal, Role, Source, TransferOutcome, TransferRefusal,
 };
-pub use former_names::*;
 pub use input::{Input, SnapshotOutcome};
 pub use log_terms::{LogTerms, MembershipEntry};
 pub use membership::Membership;

@@ -24,11 +24,6 @@ pub struct TermRange {
     pub last: Index,
 }
 
-/// The former name of [`TermRange`].
-#[doc(hidden)]
-#[deprecated(note = "renamed to `TermRange`")]
-pub type Run = TermRange;
-
 impl TermRange {
     /// The entries `first ..= last` of `term`.
     pub fn new(term: u64, first: u64, last: u64) -> Self {

@@ -323,42 +323,6 @@ pub enum OriginError {
         /// The data directory.
         directory: PathBuf,
     },
-    /// From the first release. Not returned any more, because a member with data ignores these
-    /// options.
-    #[error("the data directory {directory} belongs to member {found:x}, not {expected:x}")]
-    #[doc(hidden)]
-    AnotherMember {
-        /// The directory.
-        directory: PathBuf,
-        /// This member's peer URLs.
-        peer_urls: String,
-        /// The member that the directory belongs to.
-        found: u64,
-        /// The member with the URLs.
-        expected: u64,
-    },
-    /// From the first release. Not returned any more.
-    #[error("the data directory {directory} belongs to {found}, not {name}")]
-    #[doc(hidden)]
-    AnotherName {
-        /// The directory.
-        directory: PathBuf,
-        /// This member's name.
-        name: String,
-        /// The name of the member that the directory belongs to.
-        found: String,
-    },
-    /// From the first release. Not returned any more.
-    #[error("the data directory {directory} belongs to cluster {found:x}, not {expected:x}")]
-    #[doc(hidden)]
-    AnotherCluster {
-        /// The directory.
-        directory: PathBuf,
-        /// The cluster that the directory belongs to.
-        found: u64,
-        /// The cluster that answered.
-        expected: u64,
-    },
     /// This member has no data, but it ran etcd before its cluster was taken over.
     #[error(
         "the data directory is empty, but this member has run etcd in its cluster. Use the same \

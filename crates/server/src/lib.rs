@@ -32,7 +32,6 @@ mod diagnosis;
 mod discovery;
 mod edge;
 mod error;
-mod former_names;
 mod gateway;
 #[doc(hidden)]
 pub mod grpc;
@@ -51,9 +50,16 @@ mod takeover;
 mod version;
 mod yielding;
 
+pub use backend::{Backend, LeaderRequestHandler};
 pub use command::{DATA_LOST, WRONG_CONFIGURATION, preflight_command, serve_command};
-pub use driftless::{RecoverError, Recovered, recover};
+pub use edge::{
+    ClientPort, ConnectionLimits, Encryption, HttpAccess, Listener, UnixSocket, serve_connections,
+};
 pub use error::{OriginError, ServeError};
-pub use former_names::*;
+pub use metrics::Metrics;
 pub use serve::{run, serve};
+pub use service::{
+    AuthOptions, Identity, JwtKeys, Limits, ParentToken, Services, TokenType, render_metrics,
+};
+pub use status::{Code, Status};
 pub use version::ETCD_VERSION;

@@ -209,12 +209,6 @@ impl Status {
         Code::InvalidArgument,
         "driftless: a member cannot be both a learner and a witness",
     );
-    /// No longer used: clients can raise alarms.
-    #[doc(hidden)]
-    pub const ALARM_BY_HAND: Self = Self::new(
-        Code::Unimplemented,
-        "driftless: clients cannot raise alarms; members do so while they are out of space",
-    );
     /// The server is stopping.
     pub const STOPPED: Self = Self::new(Code::Unavailable, "etcdserver: server stopped");
 }

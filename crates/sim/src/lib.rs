@@ -103,7 +103,6 @@ mod emitted;
 mod engine;
 mod erased;
 mod faults;
-mod former_names;
 pub mod history;
 #[doc(hidden)]
 pub mod internal;
@@ -140,7 +139,3 @@ pub use report::{RunReport, Situation};
 pub use typed::{SimulationError, simulate};
 pub use workload::{Ask, Request, Workload};
 pub use world::{Outcome, World};
-
-#[doc(hidden)]
-#[deprecated(note = "renamed to `RunReport`")]
-pub type Report = crate::RunReport;

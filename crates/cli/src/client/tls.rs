@@ -3,7 +3,7 @@
 use crate::failure::{Context as _, Failure};
 use clap::Args;
 use driftless_client::Connector;
-use driftless_server::tls::{IdentityFiles, TlsOptions};
+use driftless_tls::{IdentityFiles, TlsOptions};
 use std::path::PathBuf;
 
 /// The TLS options. Each has an environment variable, such as `DRIFTLESS_CACERT` or `ETCDCTL_CACERT`.

@@ -3,8 +3,8 @@
 use crate::failure::{Context as _, Failure};
 use crate::output::{Table, human_bytes, print, print_json};
 use clap::Args;
-use driftless_server::etcd_files::bbolt::Database;
-use driftless_server::etcd_files::snapshot::{Integrity, status, verify};
+use driftless_etcd_files::bbolt::Database;
+use driftless_etcd_files::snapshot::{Integrity, status, verify};
 use serde_json::json;
 use std::fs::File;
 use std::path::PathBuf;

@@ -6,10 +6,10 @@
 //! what its predecessor promised.
 
 use crate::failure::{Context, Failure};
+use driftless::RealDisk;
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, ClusterClient, MaintenanceClient};
 use driftless_client::accepts_connections;
-use driftless_server::RealDisk;
 use driftless_torture::process::{Launcher, LocalMember};
 use std::convert::Infallible;
 use std::os::unix::fs::MetadataExt as _;

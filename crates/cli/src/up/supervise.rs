@@ -5,8 +5,8 @@ use super::placeholder_dir::PlaceholderDir;
 use super::recovery::{
     self, Admission, Recovery, RecoverySlot, data_id, has_data, rename_damaged_dir,
 };
+use driftless::RealDisk;
 use driftless_server::DATA_LOST;
-use driftless_server::RealDisk;
 use driftless_sim::node::StartMode;
 use driftless_torture::process::{Launcher, Process, describe_end};
 use std::path::{Path, PathBuf};

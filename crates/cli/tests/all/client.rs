@@ -6,7 +6,7 @@ use crate::common::{
     succeeded,
 };
 use driftless_harness::with_stretched_times;
-use driftless_server::tls::self_signed;
+use driftless_tls::self_signed;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use std::io::Write as _;

@@ -4,11 +4,11 @@ use crate::common::cluster::Cluster;
 use crate::common::{
     DRIFTLESS, Process, command, driftless, eventually, failed, signal, succeeded,
 };
+use driftless_api as pb;
+use driftless_api::client::{KvClient, LeaseClient, MaintenanceClient};
+use driftless_api::request_op::Request;
 use driftless_backup::continuous::BackupDirectory;
 use driftless_kv::RangeRequest;
-use driftless_server::pb;
-use driftless_server::pb::client::{KvClient, LeaseClient, MaintenanceClient};
-use driftless_server::pb::request_op::Request;
 use fastrand::Rng;
 use rustix::process::Signal;
 use serde_json::Value;

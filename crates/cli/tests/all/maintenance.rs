@@ -3,8 +3,8 @@
 //! and both must answer alike.
 
 use crate::common::{DRIFTLESS, Process, command, eventually, get, has_etcd};
+use driftless_api::{self as pb, client};
 use driftless_harness::{Cluster, with_stretched_times_async};
-use driftless_server::pb::{self, client};
 use std::process::Command;
 use tonic::transport::Channel;
 use tonic::{Code, Status};

@@ -6,8 +6,8 @@
 use crate::common::cluster::Cluster;
 use crate::common::{Client, eventually, failed, get, signal};
 use bytes::Bytes;
+use driftless_api as pb;
 use driftless_server::grpc::{Kind, METHODS, Method};
-use driftless_server::pb;
 use prost::Message as _;
 use rustix::process::Signal;
 use std::time::Duration;

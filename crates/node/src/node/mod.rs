@@ -52,9 +52,6 @@ use driftless_codec::{Version, Versions};
 use driftless_raft::{Input, Moment, NodeId, Note, Position, Raft, Time};
 use std::collections::BTreeMap;
 
-// The path of this type in earlier releases.
-pub use crate::port::StartError;
-
 /// Runs one member of one group. It is deterministic: its state depends only on the events.
 #[derive(Debug)]
 pub struct Node {

@@ -131,8 +131,6 @@ pub enum Report {
     SnapshotLost(String),
     /// A snapshot could not be saved or received. This is retried.
     SnapshotFailed(String),
-    /// Members do not report this. Those of 0.1.3 kept their log if they doubted their snapshots.
-    LogKept(String),
     /// The initial state is larger than a command may be, so it is not in the log.
     InitialStateNotLogged {
         /// The size of the initial state.
@@ -391,9 +389,6 @@ impl fmt::Display for Report {
                  the disk"
             ),
             Self::SnapshotFailed(why) => write!(f, "saving or receiving a snapshot failed: {why}"),
-            Self::LogKept(why) => {
-                write!(f, "keeps its whole log, because its snapshots may be wrong: {why}")
-            }
             Self::InitialStateNotLogged { bytes, bytes_max } => write!(
                 f,
                 "the initial state has {bytes} bytes, and a command at most {bytes_max}, so it is not \

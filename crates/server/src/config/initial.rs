@@ -80,11 +80,6 @@ impl InitialOptions {
         }
     }
 
-    /// For a program that specifies the initial cluster itself.
-    pub(super) fn checked(cluster: InitialCluster, existing: bool) -> Self {
-        Self { checked: Some(Bootstrap { cluster, existing }), ..Self::default() }
-    }
-
     /// Checks the options of the member with this name, and returns its initial cluster.
     pub fn bootstrap(&self, name: &str) -> Result<Bootstrap, ConfigError> {
         match &self.checked {

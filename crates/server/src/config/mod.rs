@@ -18,7 +18,6 @@ mod logging;
 mod manual;
 mod member;
 mod options;
-mod released;
 mod tls;
 mod unsupported;
 mod values;
@@ -38,8 +37,6 @@ pub(crate) use initial::SrvDiscovery;
 pub use initial::{Bootstrap, InitialOptions};
 pub(crate) use logging::{LogConfig, LogFormat, LogOutput, Rotation};
 pub use member::MemberConfig;
-#[doc(hidden)]
-pub use released::{Invocation, ServeConfig};
 pub use tls::TlsConfig;
 pub(crate) use tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsOptionNames};
 #[doc(hidden)]

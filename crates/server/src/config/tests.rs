@@ -463,23 +463,6 @@ fn the_cluster_id_can_be_given() {
 }
 
 #[test]
-fn the_configuration_type_of_the_first_release_is_equivalent() {
-    let arguments =
-        ["--name=a", "--initial-cluster=a=http://h:1", "--initial-cluster-state=existing"]
-            .map(str::to_owned);
-    let Ok(Invocation::Serve(released)) = Invocation::parse(arguments.clone(), []) else {
-        panic!("it serves");
-    };
-    assert_eq!(released.initial_cluster.members[0].name, "a");
-    let Ok(CommandLine::Serve(config)) = CommandLine::read(arguments, []) else {
-        panic!("it serves");
-    };
-    let from_released = MemberConfig::from(*released);
-    assert_eq!(from_released.initial.bootstrap("a"), config.initial.bootstrap("a"));
-    assert_eq!(MemberConfig { initial: config.initial.clone(), ..from_released }, *config);
-}
-
-#[test]
 fn integers_are_parsed_like_in_go_and_yaml() {
     for (text, expected) in [
         ("10", Some(10)),

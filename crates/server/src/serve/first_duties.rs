@@ -42,7 +42,7 @@ impl FirstDuties {
         tokio::join!(
             storage::mark_as_used(backend, &self.data_dir),
             self.compare_options(&services),
-            services.tidy(),
+            services.reclaim_compacted(),
             publish(backend.clone(), attributes(&self.config, self.node_id.0))
         );
     }

@@ -3,20 +3,20 @@
 use crate::support::{
     Server, put_request, range_request, start, start_on, start_with, watch_request,
 };
+use driftless_api::client::{
+    AuthClient, ClientChannel, ClusterClient, KvClient, LeaseClient, Login, MaintenanceClient,
+    WatchClient,
+};
+use driftless_api::{self as pb, PermissionType, watch_request::RequestUnion};
 use driftless_harness::{TIMEOUT, with_stretched_times_async};
 use driftless_kv::Command;
 use driftless_kv::auth::{AuthCommand, TokenKey};
 use driftless_server::grpc::{Kind, METHODS};
-use driftless_server::pb::client::{
-    AuthClient, ClientChannel, ClusterClient, KvClient, LeaseClient, Login, MaintenanceClient,
-    WatchClient,
-};
-use driftless_server::pb::{self, PermissionType, watch_request::RequestUnion};
-use driftless_server::tls::testing::Authority;
-use driftless_server::tls::{Tls, TlsOptions};
 use driftless_server::{
     AuthOptions, ClientPort, ConnectionLimits, Encryption, Limits, serve_connections,
 };
+use driftless_tls::testing::Authority;
+use driftless_tls::{Tls, TlsOptions};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};

@@ -3,9 +3,10 @@
 use crate::http2::{call, connect};
 use crate::support::{Server, put_command, put_request, range_request, start, start_with};
 use bytes::Bytes;
+use driftless_api as pb;
 use driftless_harness::wait_until;
 use driftless_server::grpc::encode;
-use driftless_server::{ConnectionLimits, Limits, pb};
+use driftless_server::{ConnectionLimits, Limits};
 use h2::RecvStream;
 use h2::client::SendRequest;
 use std::time::Duration;

@@ -4,10 +4,10 @@
 use crate::support::{CLUSTER, MEMBER, Server, put_request, range_request, start, start_with};
 use driftless::RequestError;
 use driftless::raft::{ChangeRefusal, NodeId, TransferRefusal};
+use driftless_api::client::MaintenanceClient;
+use driftless_api::{self as pb, Member};
 use driftless_harness::TIMEOUT;
 use driftless_kv::{Command, MemberAttributes};
-use driftless_server::pb::client::MaintenanceClient;
-use driftless_server::pb::{self, Member};
 use driftless_server::{ConnectionLimits, Limits};
 use std::time::Duration;
 use tonic::{Code, Response, Status};

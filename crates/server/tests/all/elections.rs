@@ -1,8 +1,8 @@
 //! `v3electionpb.Election` over a socket. Waiting is tested with locks, which use the same queue.
 
 use crate::support::{Server, start, text};
+use driftless_api as pb;
 use driftless_harness::{TIMEOUT, wait_until};
-use driftless_server::pb;
 use tokio::time::timeout;
 use tonic::{Code, Status, Streaming};
 

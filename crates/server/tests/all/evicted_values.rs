@@ -3,8 +3,8 @@
 
 use crate::local_backend::LocalBackend;
 use crate::support::{Server, put_command, range_request, start_on, text, watch_request};
+use driftless_api::{WatchCreateRequest, WatchResponse};
 use driftless_kv::{Store, StoredValues, ValueStorage};
-use driftless_server::pb::{WatchCreateRequest, WatchResponse};
 use driftless_server::{Backend as _, ConnectionLimits, Limits};
 use std::ops::Range;
 use std::sync::{Arc, Condvar, Mutex};

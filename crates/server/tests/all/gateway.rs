@@ -439,7 +439,7 @@ async fn transactions_nest_as_deep_as_documented() {
     }
     // At 50, this client could not decode the response, which has one more level.
     for (depth, is_accepted) in [(49, true), (51, false)] {
-        use driftless_server::pb::{RequestOp, TxnRequest, request_op::Request};
+        use driftless_api::{RequestOp, TxnRequest, request_op::Request};
         let of = |op| TxnRequest {
             success: vec![RequestOp { request: Some(op) }],
             ..Default::default()

@@ -8,12 +8,12 @@ use crate::support::{
     Server, put_command, put_request, range_request, start, start_with, watch_request,
 };
 use bytes::Bytes;
+use driftless_api::{self as pb, client::KvClient, watch_request::RequestUnion};
 use driftless_harness::report_skipped;
 use driftless_kv::auth::{AuthCommand, Permission};
 use driftless_kv::lease::LeaseCommand;
 use driftless_kv::{Command, DeleteRangeRequest, PutRequest};
 use driftless_server::grpc::{CallMetadata, MessageBuffer, Method};
-use driftless_server::pb::{self, client::KvClient, watch_request::RequestUnion};
 use driftless_server::service::{Call, Requests};
 use driftless_server::{Backend as _, ConnectionLimits, Limits, Status};
 use prost::Message;

@@ -2,12 +2,12 @@
 
 use crate::support::{MEMBER, Server, put_request, range_request, start, start_with};
 use driftless::RequestError;
-use driftless_harness::TIMEOUT;
-use driftless_kv::{Command, MemberAttributes};
-use driftless_server::pb::{
+use driftless_api::{
     AlarmAction, AlarmMember, AlarmRequest, AlarmType, DefragmentRequest, DowngradeInfo,
     HashRequest, HealthCheckRequest, MemberListRequest, ServingStatus, StatusRequest, client,
 };
+use driftless_harness::TIMEOUT;
+use driftless_kv::{Command, MemberAttributes};
 use driftless_server::{ConnectionLimits, Limits};
 use std::fmt::Write as _;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -205,7 +205,7 @@ async fn the_metrics_of_etcds_dashboard_and_alerts_exist() {
 
 #[tokio::test]
 async fn operations_are_counted_as_in_etcd() {
-    use driftless_server::pb::{PutRequest, RequestOp, TxnRequest, request_op::Request};
+    use driftless_api::{PutRequest, RequestOp, TxnRequest, request_op::Request};
     let server = start().await;
     let counts = || {
         ["range", "put", "delete", "txn"].map(|it| server.metric(&format!("etcd_mvcc_{it}_total")))

@@ -2,10 +2,11 @@
 
 use crate::support::{Server, patient_connections, put_request, range_request, start, start_with};
 use bytes::Bytes;
+use driftless_api as pb;
 use driftless_harness::{TIMEOUT, with_stretched_times_async};
 use driftless_server::grpc::{self, CallMetadata, MESSAGE_BYTES_MAX, encode};
 use driftless_server::service::Call;
-use driftless_server::{Backend, ConnectionLimits, Limits, Status, pb};
+use driftless_server::{Backend, ConnectionLimits, Limits, Status};
 use h2::client::SendRequest;
 use http::{Method, Request};
 use prost::Message;

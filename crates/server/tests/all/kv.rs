@@ -6,7 +6,7 @@ use crate::support::{
 };
 use bytes::Bytes;
 use driftless::RequestError;
-use driftless_server::pb::{self, request_op::Request as Op};
+use driftless_api::{self as pb, request_op::Request as Op};
 use driftless_server::{ConnectionLimits, Limits};
 use std::time::Duration;
 use tonic::Code;

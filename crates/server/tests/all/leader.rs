@@ -1,7 +1,7 @@
 //! Calls with the metadata `hasleader`, while there is no leader.
 
 use crate::support::{MEMBER, Server, WatchStream, range_request, start_with, watch_request};
-use driftless_server::pb::EventType;
+use driftless_api::EventType;
 use driftless_server::{ConnectionLimits, Limits};
 use std::time::Duration;
 use tokio::time::timeout;

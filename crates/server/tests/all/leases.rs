@@ -2,10 +2,10 @@
 
 use crate::local_backend::LocalBackend;
 use crate::support::{Server, put_request, range_request, start, start_on};
+use driftless_api::{self as pb, client::LeaseClient};
 use driftless_harness::{wait_until, with_stretched_times_async};
 use driftless_kv::Command;
 use driftless_kv::lease::{Checkpoint, GrantId, LeaseCommand};
-use driftless_server::pb::{self, client::LeaseClient};
 use driftless_server::{Backend, ConnectionLimits, Limits};
 use std::time::Duration;
 use tokio::sync::mpsc;

@@ -3,9 +3,9 @@
 use crate::local_backend::LocalBackend;
 use crate::support::{Server, put_request, start, start_on, start_with};
 use driftless::RequestError;
+use driftless_api as pb;
 use driftless_harness::{TIMEOUT, wait_until, with_stretched_times_async};
 use driftless_kv::{Command, DeleteRangeRequest, PutRequest};
-use driftless_server::pb;
 use driftless_server::{Backend, ConnectionLimits, Limits};
 use std::time::Duration;
 use tokio::task::JoinHandle;

@@ -1,7 +1,7 @@
 //! Downgrades, alarms, hashes, and the load of a member.
 
 use crate::support::{Server, put_request, range_request, start};
-use driftless_server::pb::{self, DowngradeAction, client::LoadClient};
+use driftless_api::{self as pb, DowngradeAction, client::LoadClient};
 use tonic::{Code, Status};
 
 async fn downgrade(

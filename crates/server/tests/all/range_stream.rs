@@ -1,7 +1,7 @@
 //! `KV.RangeStream`: its responses together must be the response of `Range`.
 
 use crate::support::{Server, put_command, range_request, start};
-use driftless_server::pb::{DefragmentRequest, RangeRequest, RangeResponse, SortOrder, SortTarget};
+use driftless_api::{DefragmentRequest, RangeRequest, RangeResponse, SortOrder, SortTarget};
 use prost::Message as _;
 use tonic::Code;
 

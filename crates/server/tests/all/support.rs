@@ -2,10 +2,10 @@
 
 use crate::local_backend::LocalBackend;
 use bytes::Bytes;
+use driftless_api::{self as pb, client};
 use driftless_harness::TIMEOUT;
 use driftless_kv::{Command, PutRequest};
 use driftless_server::config::CommandLine;
-use driftless_server::pb::{self, client};
 use driftless_server::{
     Backend, ConnectionLimits, Identity, Limits, Metrics, Services, render_metrics,
     serve_connections,
@@ -105,7 +105,7 @@ pub async fn start_on(
     let leases = services.clone();
     tokio::spawn(async move { leases.manage_leases().await });
     let tidying = services.clone();
-    tokio::spawn(async move { tidying.tidy().await });
+    tokio::spawn(async move { tidying.reclaim_compacted().await });
     tokio::spawn(serve_connections(listener, services.clone(), connections, serving, stopped));
     let channel =
         Channel::from_shared(format!("http://{address}")).unwrap().connect().await.unwrap();

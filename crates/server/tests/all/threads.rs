@@ -2,8 +2,8 @@
 //! not notice.
 
 use crate::support::RunningMember;
+use driftless_api::{self as pb, client};
 use driftless_harness::{ServerMember, eventually_async, initial_cluster};
-use driftless_server::pb::{self, client};
 use std::path::Path;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,11 +1,11 @@
 //! Clients that use TLS.
 
 use crate::support::{Server, range_request, start};
+use driftless_api::client::KvClient;
 use driftless_server::config::AllowList;
-use driftless_server::pb::client::KvClient;
-use driftless_server::tls::testing::Authority;
-use driftless_server::tls::{Stream, Tls, TlsOptions};
 use driftless_server::{ClientPort, ConnectionLimits, Encryption, HttpAccess, serve_connections};
+use driftless_tls::testing::Authority;
+use driftless_tls::{Stream, Tls, TlsOptions};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};

@@ -2,8 +2,8 @@
 
 use crate::support::RunningMember;
 use driftless_harness::reserve_port;
-use driftless_server::tls::testing::{Authority, Issued};
-use driftless_server::tls::{Tls, TlsOptions};
+use driftless_tls::testing::{Authority, Issued};
+use driftless_tls::{Tls, TlsOptions};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};

@@ -3,9 +3,9 @@
 use crate::support::{
     MEMBER, Server, WatchStream, put_command, put_request, start, start_with, watch_request,
 };
+use driftless_api::{self as pb, FilterType, WatchCreateRequest, request_op::Request as Op};
 use driftless_harness::with_stretched_times_async;
 use driftless_kv::{Command, CompactionRequest};
-use driftless_server::pb::{self, FilterType, WatchCreateRequest, request_op::Request as Op};
 use driftless_server::{ConnectionLimits, Limits};
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! `etcdserverpb.Watch` with concurrent writers, watchers and cancellations.
 
 use crate::support::{Server, put_command, start_with, watch_request};
+use driftless_api::{self as pb, WatchCreateRequest};
 use driftless_kv::{Command, DeleteRangeRequest};
-use driftless_server::pb::{self, WatchCreateRequest};
 use driftless_server::{Backend as _, ConnectionLimits, Limits};
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use driftless_node::machine::{
 };
 use std::any::Any;
 use std::io::Read;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A state machine of any type.
@@ -112,10 +112,6 @@ macro_rules! forward_to_inner {
 
         fn enable_checks(&mut self) {
             self.inner.enable_checks();
-        }
-
-        fn snapshot_doubt(&self) -> Option<Arc<OnceLock<String>>> {
-            self.inner.snapshot_doubt()
         }
 
         fn initial_command(&self) -> Option<Bytes> {

@@ -16,9 +16,6 @@ pub(crate) mod witnesses;
 
 pub use fault::{Fault, PlannedFault, RequestedChange, Sabotage, Target};
 pub use impairment::{Impairment, ImpairmentKind};
-// Names of the first release. Variants cannot be imported through a type alias.
-#[doc(hidden)]
-pub use fault::{PlannedFault as Planned, RequestedChange as Wish, Target as Who};
 
 use crate::property::Property;
 use driftless_node::raft::{NodeId, Zone};

@@ -5,13 +5,11 @@ use super::model::{Model, Operation, State};
 use super::source::{delete, grant_root, put};
 use super::{damage, for_seeds};
 use base64::Engine as _;
+use driftless_api as pb;
 use driftless_backup::{Backup, BackupError, LoadOptions};
-use driftless_server::etcd_files::bbolt::{Entry, Planner, Writer};
-use driftless_server::etcd_files::schema::{
-    self, KeyValue, Lease, Member, Meta, RawAuth, RevisionKey,
-};
-use driftless_server::etcd_files::wal::{HardState, LogEntry, Metadata};
-use driftless_server::pb;
+use driftless_etcd_files::bbolt::{Entry, Planner, Writer};
+use driftless_etcd_files::schema::{self, KeyValue, Lease, Member, Meta, RawAuth, RevisionKey};
+use driftless_etcd_files::wal::{HardState, LogEntry, Metadata};
 use fastrand::Rng;
 use prost::Message;
 use prost::encoding::{bytes, string, uint64};

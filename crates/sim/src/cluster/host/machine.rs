@@ -10,7 +10,7 @@ use driftless_node::machine::{
 };
 use driftless_node::raft::Index;
 use std::io::Read;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The reason with which a machine fails on purpose.
@@ -132,10 +132,6 @@ impl StateMachine for SharedMachine {
 
     fn use_reply_limit(&mut self, bytes_max: usize) {
         self.lock().machine.use_reply_limit(bytes_max);
-    }
-
-    fn snapshot_doubt(&self) -> Option<Arc<OnceLock<String>>> {
-        self.lock().machine.snapshot_doubt()
     }
 
     fn initial_command(&self) -> Option<Bytes> {
