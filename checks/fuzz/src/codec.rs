@@ -3,13 +3,12 @@
 
 use bytes::Bytes;
 use driftless_codec::frame::{HEADER_BYTES, PeerFrame};
-use driftless_codec::internal::PeerMessage;
 use driftless_codec::raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term};
 use driftless_codec::record::{
     Content, EntryHead, Head, HeadContent, RECORD_ALIGNMENT, Salt, Stamp, State, encode,
     head_len_claimed,
 };
-use driftless_codec::{Entry, EntryKind};
+use driftless_codec::{Entry, EntryKind, PeerMessage};
 
 const SEGMENT: u64 = 4;
 
@@ -24,7 +23,7 @@ pub fn peer_frame(input: &[u8]) {
     let checksum = crc32c::crc32c(&frame[8..]);
     frame[4..8].copy_from_slice(&checksum.to_le_bytes());
     let frame = Bytes::from(frame);
-    let _ = driftless_codec::internal::HostFrame::decode(&frame);
+    let _ = driftless_codec::HostFrame::decode(&frame);
     // This reply is encoded in a format that no member accepts, so that the first release reports it.
     if let Ok((_, PeerFrame::HelloReply(reply))) = PeerFrame::decode(&frame)
         && reply.is_too_old

@@ -1,7 +1,7 @@
 //! The directory of groups, the requests between hosts, and their backups.
 
 use bytes::Bytes;
-use driftless_host::internal::{BackupFile, Command, Directory, HostRequest, HostResponse, Survey};
+use driftless_host::{BackupFile, Command, Directory, HostRequest, HostResponse, Survey};
 use driftless_machine::{AppliedPosition, Batch, StateMachine};
 use driftless_raft::{GroupId, NodeId};
 

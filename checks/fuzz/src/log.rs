@@ -1,6 +1,6 @@
 //! The notes in the marks of a host's log.
 
-use driftless_log::internal::{Notes, replay_notes};
+use driftless_log::{Notes, replay_notes};
 use driftless_raft::GroupId;
 
 /// Takes the input as the notes of a mark. Valid notes are encoded as the same bytes again.

@@ -8,7 +8,7 @@ use driftless_etcd_files::schema::Member;
 use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
 use driftless_member::data_dir::{RestoreTarget, successor_id};
 use driftless_member::{ConfigError, InitialCluster, InitialMember, Url};
-use driftless_takeover::internal::restored_cluster_id;
+use driftless_takeover::restored_cluster_id;
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -82,7 +82,8 @@ impl NewCluster {
     }
 
     /// Makes the members refuse those with another label or another revision, also after a rollback to etcd.
-    pub(crate) fn with_label(self, label: &str, revision: i64) -> Self {
+    #[must_use]
+    pub fn with_label(self, label: &str, revision: i64) -> Self {
         let digest = |text: String| crc32c::crc32c(text.as_bytes());
         let salt = digest(label.to_owned());
         // The lowest bit keeps the result from being zero.
@@ -156,7 +157,7 @@ impl Backup {
     }
 
     /// The bootstrap ID of the cluster that [`Backup::continue_cluster`] creates with this secret.
-    pub(crate) fn successor_id(&self, secret: [u8; 32]) -> Result<u64, BackupError> {
+    pub fn successor_id(&self, secret: [u8; 32]) -> Result<u64, BackupError> {
         Ok(successor_id(&NewCluster::of_backup(self, None)?.membership(), crc32c::crc32c(&secret)))
     }
 

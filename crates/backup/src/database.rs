@@ -2,8 +2,9 @@
 
 use crate::{BackupError, auth};
 use driftless_etcd_files::bbolt::Database;
-use driftless_etcd_files::internal::versions_with_offsets;
-use driftless_etcd_files::schema::{self, KeyValue, RawAuth, RevisionKey, SchemaError};
+use driftless_etcd_files::schema::{
+    self, KeyValue, RawAuth, RevisionKey, SchemaError, versions_with_offsets,
+};
 use driftless_etcd_files::snapshot::{Integrity, verify};
 use driftless_kv::auth::AuthTable;
 use driftless_kv::{BuildError, Version};

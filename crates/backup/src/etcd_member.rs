@@ -10,7 +10,7 @@ use driftless_etcd_files::schema::{self, Member, Meta};
 use driftless_etcd_files::wal::{self, Wal};
 use driftless_kv::StoreBuilder;
 use driftless_member::Url;
-use driftless_takeover::internal::{EtcdLog, Position};
+use driftless_takeover::{EtcdLog, Position};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::fs::File;
@@ -95,7 +95,7 @@ impl EtcdMember {
             member.is_learner &= !promoted.contains(&member.id);
         }
         let mut voters = vec![voters_of(&members)];
-        let mut removed = database.read(driftless_etcd_files::internal::removed_members)?;
+        let mut removed = database.read(driftless_etcd_files::schema::removed_members)?;
         let mut all_ids: Vec<u64> = members.iter().map(|member| member.id).collect();
         // A restore with an old etcd keeps the removed members, and may use their IDs again.
         removed.retain(|id| !all_ids.contains(id));
@@ -159,7 +159,7 @@ impl EtcdMember {
     }
 
     /// The log, as the protocol of the takeover needs it.
-    pub(crate) fn summary(&self) -> EtcdLog {
+    pub fn summary(&self) -> EtcdLog {
         let last = Position { term: self.last.0, index: self.last.1 };
         EtcdLog {
             term: self.log.hard_state.term,
@@ -222,7 +222,7 @@ impl EtcdMember {
 
     /// Loads the state for a takeover, in which leases have their whole TTL again. The values stay in etcd's
     /// database. So keep this `EtcdMember`, which locks etcd out, for as long as the `Backup` is read.
-    pub(crate) fn load_in_place(&self, values_directory: &Path) -> Result<Backup, BackupError> {
+    pub fn load_in_place(&self, values_directory: &Path) -> Result<Backup, BackupError> {
         assert!(!self.is_in_use, "etcd is stopped");
         let values = DatabaseValues::new(self.database.file(), Arc::clone(&self.folder));
         self.replay_log(Loader::checked(&self.database, Some(values), values_directory)?, true)

@@ -10,7 +10,7 @@ use std::path::Path;
 
 impl Backup {
     /// Writes a snapshot file, which appears when it is complete. The same backup gives the same file.
-    pub(crate) fn export(&self, path: &Path) -> Result<(), BackupError> {
+    pub fn export(&self, path: &Path) -> Result<(), BackupError> {
         let mut partial = path.to_owned();
         partial.as_mut_os_string().push(".part");
         let _ = fs::remove_file(&partial);

@@ -35,8 +35,6 @@ mod export;
 mod follow;
 #[doc(hidden)]
 pub mod hand_back;
-#[doc(hidden)]
-pub mod internal;
 mod read_source;
 mod replay;
 mod replay_members;

@@ -4,8 +4,7 @@
 use crate::BenchError;
 use bytes::{Bytes, BytesMut};
 use driftless_api::client::Login;
-use driftless_client::internal::Wire;
-use driftless_client::{Connector, Endpoint, describe, root_cause};
+use driftless_client::{Connector, Endpoint, Wire, describe, root_cause};
 use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat, PREFIX_BYTES, put_prefix};
 use h2::client::SendRequest;
 use h2::{RecvStream, SendStream};

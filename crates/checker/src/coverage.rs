@@ -6,7 +6,6 @@ use crate::member::Member;
 use crate::profile::Profile;
 use crate::situations as at;
 use crate::state::State;
-use driftless_raft::internal::woke_at;
 use driftless_raft::{Index, Membership, NodeId, Position, Raft, Role, Term};
 use std::collections::BTreeMap;
 
@@ -84,7 +83,7 @@ fn count_of_nodes(members: &[&Member], mut count: impl FnMut(&'static str, bool)
     let quiesced = || all().filter(|raft| raft.is_quiesced());
     count(at::LEADERLESS, leaders().next().is_none() && all().all(|raft| raft.term() == Term(1)));
     count(at::QUIESCED, quiesced().next().is_some());
-    count(at::WOKEN, all().any(|raft| woke_at(raft).is_some()));
+    count(at::WOKEN, all().any(|raft| raft.woke_at().is_some()));
     let has_successor = |old: &Raft| leaders().any(|new| new.term() > old.term());
     count(at::QUIESCED_DEPOSED, quiesced().any(has_successor));
     let is_ahead =

@@ -2,8 +2,7 @@
 
 use crate::envelope::node_id;
 use crate::rules::Rules;
-use driftless_raft::internal::{DriverInput, inform};
-use driftless_raft::{Input, Raft, Restored, Time};
+use driftless_raft::{DriverInput, Input, Raft, Restored, Time, inform};
 
 /// The driver that a search imitates. Each profile adds to the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -29,7 +29,7 @@ pub(crate) fn command() -> Option<Command> {
     let tool = tools.into_iter().find(|tool| knows(tool, arguments));
     let mut command = Command::new(tool.or((!is_also_ours).then_some(named))?);
     command.args(arguments);
-    for name in driftless_server::internal::CLIENT_VARIABLES {
+    for name in driftless_server::CLIENT_VARIABLES {
         let option = format!("--{}", name.to_lowercase().replace('_', "-"));
         let is_option = |word: &OsString| word.to_string_lossy().split('=').next() == Some(&option);
         // `etcdctl` refuses an option together with its variable. Here the option takes precedence.

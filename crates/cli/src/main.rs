@@ -181,7 +181,7 @@ fn main() -> ExitCode {
 fn warn_about_variables() {
     let text = |it: std::ffi::OsString| it.to_string_lossy().into_owned();
     let all: Vec<_> = std::env::vars_os().map(|(name, value)| (text(name), text(value))).collect();
-    for warning in driftless_server::internal::variable_warnings(&all, &["DRIFTLESS_"]) {
+    for warning in driftless_server::variable_warnings(&all, &["DRIFTLESS_"]) {
         output::notify(&warning);
     }
 }

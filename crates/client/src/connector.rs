@@ -97,7 +97,7 @@ impl Connector {
     }
 
     /// Whether the server at `endpoint` has a certificate that is valid for `other`.
-    pub(crate) async fn has_certificate_of(&self, endpoint: &Endpoint, other: &Endpoint) -> bool {
+    pub async fn has_certificate_of(&self, endpoint: &Endpoint, other: &Endpoint) -> bool {
         let Ok(stream) = dial(endpoint.as_str()).await else { return false };
         self.uses_tls(other) && self.secure(stream, other).await.is_ok()
     }

@@ -33,8 +33,6 @@ mod connector;
 mod endpoint;
 mod error;
 mod http1;
-#[doc(hidden)]
-pub mod internal;
 mod lease;
 mod login;
 mod member_sessions;
@@ -51,8 +49,10 @@ pub use driftless_api as api;
 pub use driftless_tls::{IdentityFiles, TlsOptions};
 pub use endpoint::{Endpoint, InvalidEndpoint};
 pub use error::Error;
+pub use http1::fetch_body;
 pub use lease::LeaseSession;
 pub use revisions::{RevisionEvents, Revisions, RevisionsError};
+pub use wire::Wire;
 #[doc(hidden)]
 pub use {
     cluster::{Candidate, Candidates},

@@ -15,8 +15,6 @@ mod frame_encoding;
 mod frame_parts;
 mod hello;
 mod host_frame;
-#[doc(hidden)]
-pub mod internal;
 mod leader_requests;
 mod lookup;
 pub mod membership;
@@ -29,11 +27,14 @@ mod version;
 pub mod wire;
 
 pub use bootstrap_id::BootstrapId;
+pub use bootstrap_id::{is_successor_address, successor_address};
 pub use bytes::Bytes;
 pub use driftless_raft as raft;
 pub use entries::Entries;
 pub use entry::{Entry, EntryKind};
 pub use founders::Founders;
 pub use frame::PeerFrame;
+pub use host_frame::{HostFrame, HostHeartbeat};
 pub use peer_address::{ADDRESS_BYTES_MAX, PeerAddress};
+pub use peer_message::{ApplyProbe, Fitness, PeerMessage, SnapshotClaim};
 pub use version::{Version, Versions};

@@ -115,8 +115,19 @@ pub fn encode(out: &mut Vec<u8>, salt: Salt, stamp: &Stamp, content: &Content<'_
     encode_with_notes(out, salt, stamp, content, &[])
 }
 
+/// Appends a mark to `out` that has `notes` as its tables, and returns its checksum.
+pub fn encode_notes(
+    out: &mut Vec<u8>,
+    salt: Salt,
+    stamp: &Stamp,
+    first_segment: u64,
+    notes: &[u8],
+) -> u32 {
+    encode_with_notes(out, salt, stamp, &Content::Mark { first_segment }, notes)
+}
+
 /// Only a mark can have `notes`.
-pub(crate) fn encode_with_notes(
+fn encode_with_notes(
     out: &mut Vec<u8>,
     salt: Salt,
     stamp: &Stamp,

@@ -13,16 +13,15 @@
 #![forbid(unsafe_code)]
 
 mod facts;
-#[doc(hidden)]
-pub mod internal;
 mod judge;
 mod migration;
 mod report;
 mod verdict;
 
-use internal::{ProblemKind, Program, Programs};
-
 pub use facts::*;
+pub use judge::judge_with;
 pub use judge::{Refusal, duration, judge, may_stop};
+pub use migration::{Program, Programs, StatusPage};
 pub use report::*;
+pub use verdict::kind::{ProblemKind, not_compared};
 pub use verdict::*;

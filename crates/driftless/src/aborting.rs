@@ -5,8 +5,7 @@
 //! would carry it from member to member, and end each of them.
 
 use driftless_node::raft::Index;
-use driftless_typed::CallError;
-use driftless_typed::internal::{current_command, panic_message, refusal_for_panic};
+use driftless_typed::{CallError, current_command, panic_message, refusal_for_panic};
 use std::cell::Cell;
 use std::io::Write as _;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};

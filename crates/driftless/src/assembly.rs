@@ -11,11 +11,10 @@ use crate::links::Dialler;
 use crate::metrics::Counters;
 use crate::storage::log_worker::LogWorker;
 use crate::storage::snapshot_thread::SnapshotThread;
-use driftless_node::Node;
-use driftless_node::internal::{MemberOptions, enable_comparisons, new_node};
 use driftless_node::log::{Identity, KnownPeer, Recovered};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Moment, NodeId};
+use driftless_node::{Node, NodeOptions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -42,7 +41,7 @@ pub(crate) struct Assembled<M: StateMachine> {
 }
 
 impl Assembly {
-    pub(crate) fn new(options: &MemberOptions) -> Result<Self, StartError> {
+    pub(crate) fn new(options: &NodeOptions) -> Result<Self, StartError> {
         let seed = getrandom::u64().map_err(|error| StartError::System(error.into()))?;
         Ok(Self {
             inbox: Arc::new(Inbox::new(options.pending_bytes_max)),
@@ -56,17 +55,17 @@ impl Assembly {
     /// machine.
     pub(crate) fn node<M: StateMachine>(
         &mut self,
-        options: MemberOptions,
+        options: NodeOptions,
         (identity, recovered, known_peers): Stored,
         machine: &mut M,
     ) -> Result<Node, StartError> {
         let durable = machine.open();
         let moment = Moment { now: self.clock.now(), random: self.random.u64(..) };
-        let mut node = new_node(options, identity, recovered, known_peers, &durable, moment)
+        let mut node = Node::new(options, identity, recovered, known_peers, &durable, moment)
             .map_err(StartError::Node)?;
         node.set_machine_version(machine.newest_version());
         node.set_frees_space(M::frees_space);
-        enable_comparisons(&mut node, machine);
+        node.enable_comparisons(machine);
         Ok(node)
     }
 

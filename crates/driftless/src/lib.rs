@@ -166,7 +166,8 @@ pub use consensus::leadership::Follower;
 #[doc(hidden)]
 pub use consensus::wait_history::{WaitHistory, WaitTimes};
 #[doc(inline)]
-pub use driftless_host::internal::{Health, MovePlan};
+pub use driftless_host::Health;
+pub use driftless_host::MovePlan;
 pub use driftless_node::StartError as NodeStartError;
 #[doc(hidden)]
 pub use driftless_node::Wait;

@@ -9,7 +9,6 @@ use crate::storage::Snapshots;
 use crate::storage::log_worker::LogWorker;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
-use driftless_node::internal::MemberOptions;
 use driftless_node::log::Identity;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::StateMachine;
@@ -217,7 +216,7 @@ impl<M: StateMachine> LocalCluster<M> {
         let member = self.members.get_mut(&id).expect("a member of this cluster");
         assert!(member.running().is_none(), "member {id} runs already");
         member.identity.boots += 1;
-        let mut options = MemberOptions::from((self.options.lock())(id));
+        let mut options = (self.options.lock())(id);
         options.raft.id = id;
         for id in ids {
             options.addresses.entry(id).or_insert_with(|| ADDRESS.to_owned());

@@ -10,8 +10,6 @@
 #![forbid(unsafe_code)]
 
 pub mod bbolt;
-#[doc(hidden)]
-pub mod internal;
 pub mod schema;
 pub mod snapshot;
 pub mod wal;

@@ -358,7 +358,7 @@ pub fn versions<S: ReadAt>(
 }
 
 /// Like [`versions`], with the offset of each entry's value in the file.
-pub(crate) fn versions_with_offsets<S: ReadAt>(
+pub fn versions_with_offsets<S: ReadAt>(
     database: &Database<S>,
 ) -> Result<impl Iterator<Item = Result<(RevisionKey, Entry, u64), SchemaError>>, SchemaError> {
     let mut entries = bucket(database, KEY)?;
@@ -396,7 +396,8 @@ pub fn members(database: &Database<impl ReadAt>) -> Result<Vec<Member>, SchemaEr
     entries(database, MEMBERS)?.map(|entry| member(entry?)).collect()
 }
 
-pub(crate) fn removed_members(database: &Database<impl ReadAt>) -> Result<Vec<u64>, SchemaError> {
+/// The IDs of the members that etcd has removed.
+pub fn removed_members(database: &Database<impl ReadAt>) -> Result<Vec<u64>, SchemaError> {
     let id = |entry: Entry| {
         let id =
             str::from_utf8(&entry.key).ok().and_then(|text| u64::from_str_radix(text, 16).ok());

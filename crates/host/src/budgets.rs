@@ -1,7 +1,7 @@
 //! Divides the memory and the log's space among the members. The host sets the limits of a node before each event.
 
 use crate::directory::Slot;
-use driftless_node::internal::Memory;
+use driftless_node::Memory;
 use driftless_node::log::Room;
 use std::collections::BTreeMap;
 

@@ -4,7 +4,7 @@
 //! all groups, which then elect leaders as they do after any lost link.
 
 use crate::port::HostAction;
-use driftless_node::codec::internal::{HostFrame, HostHeartbeat};
+use driftless_node::codec::{HostFrame, HostHeartbeat};
 use driftless_node::raft::{GroupId, Index, NodeId, Time};
 use driftless_node::{Frame, LinkId};
 use std::collections::{BTreeMap, BTreeSet};

@@ -72,27 +72,21 @@ mod survey;
 mod survivor;
 mod wire;
 
-/// The items for the other packages of Driftless. They may change in any version.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::backup::{Backup, BackupFile, BackupRequest, ReadSeek, Salvage, restore};
-    pub use crate::calls::{HostRequest, HostResponse};
-    pub use crate::core::HostCore;
-    pub use crate::directory::{
-        Command, DIRECTORY, Directory, GroupRecord, HOST_ID_MAX, Move, Placement, Recoveries,
-        Reply, Slot, State, VERSION, host_of,
-    };
-    pub use crate::files::{Files, GroupDisk};
-    pub use crate::job::{Job, JobDone, JobKind};
-    pub use crate::log::{
-        IdleRun, LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Stored, StoredMember,
-    };
-    pub use crate::machine::{Machine, erased, erased_with};
-    pub use crate::port::{
-        Factory, HostAction, HostEvent, Import, MemberEvent, Settings, WAKING_MAX,
-    };
-    pub use crate::report::{HostReport, MachineRange};
-    pub use crate::summary::{name_groups, name_hosts, summarise};
-    pub use crate::survey::{Health, MovePlan, Moves, NewGroups, RecoveryPlan, Survey};
-    pub use crate::survivor::Survivor;
-}
+pub use backup::{Backup, BackupFile, BackupRequest, ReadSeek, Salvage, restore};
+pub use calls::{HostRequest, HostResponse};
+pub use core::HostCore;
+pub use directory::{
+    Command, DIRECTORY, Directory, GroupRecord, HOST_ID_MAX, Move, Placement, Recoveries, Reply,
+    Slot, State, VERSION, host_of,
+};
+pub use files::{Files, GroupDisk};
+pub use job::{Job, JobDone, JobKind};
+pub use log::{
+    IdleRun, LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Stored, StoredMember,
+};
+pub use machine::{Machine, erased, erased_with};
+pub use port::{Factory, HostAction, HostEvent, Import, MemberEvent, Settings, WAKING_MAX};
+pub use report::{HostReport, MachineRange};
+pub use summary::{name_groups, name_hosts, summarise};
+pub use survey::{Health, MovePlan, Moves, NewGroups, RecoveryPlan, Survey};
+pub use survivor::Survivor;

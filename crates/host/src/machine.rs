@@ -2,7 +2,6 @@
 
 use crate::files::GroupDisk;
 use crate::panics::catch_panic;
-use driftless_node::internal::enable_comparisons;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::{Durable, RestoreError, Snapshot, StateMachine};
 use driftless_node::raft::Moment;
@@ -95,7 +94,7 @@ impl<M: StateMachine> Machine for Erased<M> {
     fn introduce(&mut self, node: &mut Node) -> Box<dyn Any + Send> {
         node.set_machine_version(self.machine.newest_version());
         node.set_frees_space(self.frees_space);
-        enable_comparisons(node, &mut self.machine);
+        node.enable_comparisons(&mut self.machine);
         Box::new(self.machine.reader())
     }
 

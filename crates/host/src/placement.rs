@@ -13,11 +13,10 @@ use crate::panics::catch_panic;
 use crate::port::HostAction;
 use crate::report::{MemberReport, MemberState};
 use crate::shared::Shared;
-use driftless_node::Node;
-use driftless_node::internal::{MemberOptions, new_node};
 use driftless_node::log::{Identity, KnownCluster, Recovered};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{GroupId, HardState, LogTerms, Membership, NodeId};
+use driftless_node::{Node, NodeOptions};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The members that a host has data of, or is about to start.
@@ -266,7 +265,7 @@ impl Placements {
             ..self.identity.clone()
         };
         let options = node_options(member, &record, shared);
-        new_node(options, identity, recovered, peers, durable, shared.moment())
+        Node::new(options, identity, recovered, peers, durable, shared.moment())
             .map_err(|error| error.to_string())
     }
 }
@@ -283,7 +282,7 @@ fn empty_log(group: GroupId, membership: Membership) -> Recovered {
     }
 }
 
-fn node_options(member: NodeId, record: &GroupRecord, shared: &Shared) -> MemberOptions {
+fn node_options(member: NodeId, record: &GroupRecord, shared: &Shared) -> NodeOptions {
     let mut options = shared.settings.options.clone();
     options.raft.id = member;
     // The hosts exchange the frequent heartbeats. Those of a thousand active groups would occupy a core.

@@ -8,11 +8,11 @@ use crate::machine::Machine;
 use crate::report::MachineRange;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
-use driftless_node::internal::MemberOptions;
 use driftless_node::machine::Snapshot;
 use driftless_node::raft::{GroupId, Index, NodeId, Position};
 use driftless_node::{
-    Action, ClientRequest, Frame, LeaderReply, LinkId, ReplyTo, SnapshotPort, StopReason,
+    Action, ClientRequest, Frame, LeaderReply, LinkId, NodeOptions, ReplyTo, SnapshotPort,
+    StopReason,
 };
 use std::any::Any;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ type Throttle = dyn Fn(Box<dyn Snapshot>) -> Box<dyn Snapshot> + Send + Sync;
 pub struct Settings {
     /// The options of the directory's node, from which those of the other nodes follow. The limits of
     /// the memory are those of all groups together.
-    pub options: MemberOptions,
+    pub options: NodeOptions,
     /// Creates the state machines.
     pub factory: Factory,
     /// The groups that the factory knows. Empty if the program cannot tell.
@@ -106,7 +106,7 @@ pub(crate) type ReadSnapshots = Box<dyn FnOnce(&SnapshotPort<GroupDisk>) + Send>
 /// An output of the host. The tasks for the log must keep their order, and so must the actions for one
 /// connection, and those for the application of one member.
 pub enum HostAction {
-    /// Pass a task to [`LogPort::run`](crate::internal::LogPort::run).
+    /// Pass a task to [`LogPort::run`](crate::LogPort::run).
     Log(LogTask),
     /// Run a job in its pool, in any order, and then send [`HostEvent::Done`].
     Run(Job),

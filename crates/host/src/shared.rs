@@ -10,9 +10,8 @@ use crate::connections::Connections;
 use crate::directory::{Command, Directory};
 use crate::port::{HostAction, Settings};
 use crate::random::Random;
-use driftless_node::internal::{Memory, StepBuffers};
 use driftless_node::raft::{GroupId, Moment, NodeId, Time};
-use driftless_node::{Action, Answer, Event, LinkId, RequestToken};
+use driftless_node::{Action, Answer, Event, LinkId, Memory, RequestToken, StepBuffers};
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 

@@ -213,7 +213,8 @@ impl<F: RequestFields> Connection<F> {
 
     /// Lets the peer cancel any number of streams. The caller knows what each [`Event::Reset`] has cost, and
     /// must limit that itself.
-    pub(crate) fn allowing_cancellations(self) -> Self {
+    #[must_use]
+    pub fn allowing_cancellations(self) -> Self {
         Self { counts_cancellations: false, ..self }
     }
 

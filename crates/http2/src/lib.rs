@@ -55,8 +55,6 @@ mod frame;
 pub mod grpc;
 #[doc(hidden)]
 pub mod hpack;
-#[doc(hidden)]
-pub mod internal;
 mod output;
 mod receive;
 mod request;

@@ -134,7 +134,7 @@ impl<F: RequestFields> Connection<F> {
 
     /// Returns each stream with pending data, and at how many of these checks in a row the peer had accepted
     /// none of it. Waiting for other streams that move is progress.
-    pub(crate) fn check_unread(&mut self) -> Vec<(StreamKey, u8)> {
+    pub fn check_unread(&mut self) -> Vec<(StreamKey, u8)> {
         let is_moving = std::mem::take(&mut self.has_sent_data);
         let mut unread = Vec::new();
         for (key, stream) in self.streams.iter_mut().filter(|it| !it.1.pending.is_empty()) {

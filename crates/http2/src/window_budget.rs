@@ -37,7 +37,7 @@ impl WindowBudget {
     }
 
     /// Whether no request has a larger window now.
-    pub(crate) fn is_unused(&self) -> bool {
+    pub fn is_unused(&self) -> bool {
         self.granted == 0
     }
 

@@ -55,8 +55,6 @@ mod cost;
 mod encoding;
 mod eviction;
 mod history;
-#[doc(hidden)]
-pub mod internal;
 mod key_value;
 pub mod lease;
 mod machine;
@@ -87,6 +85,7 @@ pub use command::{
 pub use encoding::DecodeError;
 pub use key_value::{Event, EventKind, KeyValue};
 pub use machine::Store;
+pub use pinned_range::{Interrupted, KeysPart, PinnedRange, release_ranges};
 pub use reader::{Reader, Size, StateHash};
 pub use reply::{
     ApplyError, CompactionResponse, DeleteRangeResponse, PutResponse, RangeResponse, ReadError,

@@ -73,7 +73,8 @@ impl Reader {
         self.try_sweep().unwrap_or(false)
     }
 
-    pub(crate) fn try_sweep(&self) -> Option<bool> {
+    /// Like [`Self::sweep`], but returns `None` if a long read holds the lock.
+    pub fn try_sweep(&self) -> Option<bool> {
         const RECORDS: usize = 500;
         let mut state = self.shared.state.try_write_for(LOCK_TIMEOUT)?;
         Some(self.shared.sweep(&mut state, RECORDS))
@@ -108,8 +109,9 @@ impl Reader {
         self.range_while(request, proceed).expect("the read is never given up")
     }
 
-    /// See [`crate::internal::range_while`].
-    pub(crate) fn range_while(
+    /// Like [`Self::range`], but calls `proceed` between the steps, without the lock. Returns `None` if
+    /// `proceed` returns `false`, which it must do from then on.
+    pub fn range_while(
         &self,
         request: &RangeRequest,
         proceed: &mut dyn FnMut() -> bool,
@@ -220,8 +222,8 @@ impl Reader {
         self.txn_while(txn, &mut || true)
     }
 
-    /// See [`crate::internal::txn_while`].
-    pub(crate) fn txn_while(
+    /// Like [`Self::txn`], but can be given up like [`Self::range_while`].
+    pub fn txn_while(
         &self,
         txn: &TxnRequest,
         proceed: &mut dyn FnMut() -> bool,
@@ -400,8 +402,8 @@ impl Reader {
         self.prev_kvs_within(events, usize::MAX)
     }
 
-    /// See [`crate::internal::prev_kvs_within`].
-    pub(crate) fn prev_kvs_within<'a>(
+    /// Like [`Self::prev_kvs_unloaded`], but takes no further event once it has copied `bytes_max`.
+    pub fn prev_kvs_within<'a>(
         &self,
         events: impl IntoIterator<Item = &'a Event>,
         bytes_max: usize,

@@ -18,8 +18,6 @@ pub mod disk;
 pub mod error;
 mod group;
 mod identity;
-#[doc(hidden)]
-pub mod internal;
 mod log;
 pub mod memory;
 mod mirrored_file;
@@ -47,8 +45,11 @@ pub use disk::{Disk, DiskFile};
 pub use driftless_codec as codec;
 pub use error::{AppendError, Damage, OpenError, ReadError};
 pub use log::Log;
+pub use notes::{Notes, replay_notes};
 pub use open::Opened;
 pub use options::Options;
+pub use rewrite::Copier;
+pub use shared::{Compaction, Pin, SharedLog};
 pub use snapshot::{SnapshotError, SnapshotReader, SnapshotStore, SnapshotWriter};
 pub use verify::{VerifyReport, verify};
 

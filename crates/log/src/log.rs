@@ -13,10 +13,9 @@ use crate::options::{Options, PAGE, whole_pages};
 use crate::reached::{REACHED, Reached};
 use crate::segment::{Filling, Segment};
 use crate::totals::Totals;
-use driftless_codec::internal::encode_notes;
 use driftless_codec::record::{
     self, Content, MARK_BYTES, RECORD_ALIGNMENT, RECORD_BYTES_MAX, Salt, Stamp, State, encode,
-    encoded_len,
+    encode_notes, encoded_len,
 };
 use driftless_codec::{Entries, Entry};
 use driftless_raft::{GroupId, Index, NodeId, TermRange};
@@ -107,6 +106,12 @@ impl<D: Disk> Log<D> {
         let is_empty = self.groups.values().all(|group| group.last() == Index(0));
         self.cluster.replace(cluster, is_empty);
         self.cluster.write(&self.disk)
+    }
+
+    /// Replaces the information about the cluster durably. Unlike [`Self::know_cluster`], it fails on a full disk.
+    pub fn write_cluster(&mut self, cluster: KnownCluster) -> io::Result<()> {
+        self.cluster = ClusterFile::create(&self.disk, cluster)?;
+        Ok(())
     }
 
     /// Notes the end of the log if a new segment was begun since the last note.

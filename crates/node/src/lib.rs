@@ -31,8 +31,6 @@
 mod apply;
 mod comparison;
 mod envelope;
-#[doc(hidden)]
-pub mod internal;
 mod membership;
 #[doc(hidden)]
 pub mod node;
@@ -45,8 +43,10 @@ mod snapshots;
 mod storage;
 mod timekeeper;
 
+pub use apply::portable::{ContinuedLog, PortableEntry};
 #[doc(hidden)]
 pub use apply::replay::Replay;
+pub use apply::restored_state::add_removed;
 pub use apply::restored_state::{RestoredState, restored_state, restored_state_of};
 #[doc(hidden)]
 pub use apply::restored_state::{continued_state, versions_in};
@@ -58,14 +58,22 @@ pub use driftless_raft as raft;
 pub use envelope::command_in;
 #[doc(inline)]
 pub use node::Node;
+pub use node::leadership::successors::{Preference, Priority};
 pub use node::machine_port::{applied_position, apply_detached, apply_inline, try_apply_inline};
+pub use node::member_changes::Readmission;
+pub use node::shared::Memory;
+pub use node::steps::StepBuffers;
+pub use peers::cluster::Lineage;
 pub use port::*;
 pub use snapshots::snapshot_port::SnapshotPort;
+pub use snapshots::snapshot_port::read_sidecar;
 #[doc(hidden)]
 pub use storage::cache::CachedEntries;
 pub use storage::log_port::run_log_jobs;
+pub use storage::log_space::record_bytes;
 pub use storage::log_space::{FreesSpace, FullDisks};
 pub use storage::memory_log::MemoryLog;
 #[doc(hidden)]
 pub use storage::payloads::Payloads;
+pub use storage::recovery::cluster_after_recovery;
 pub use storage::recovery::{NoSurvivor, Recovered, recovery};

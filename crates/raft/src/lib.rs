@@ -124,8 +124,6 @@ mod display;
 mod driver_input;
 pub mod effect;
 pub mod input;
-#[doc(hidden)]
-pub mod internal;
 mod learner_rounds;
 pub mod log_terms;
 pub mod membership;
@@ -151,10 +149,12 @@ mod witnesses;
 mod zones;
 
 pub use change::{Change, ChangeRefusal};
+pub use driver_input::{DriverInput, inform};
 pub use effect::{
     Effect, Effects, Persist, ReadRefusal, Refusal, Role, Source, TransferOutcome, TransferRefusal,
 };
 pub use input::{Input, SnapshotOutcome};
+pub use learner_rounds::LearnerRounds;
 pub use log_terms::{LogTerms, MembershipEntry};
 pub use membership::Membership;
 pub use message::{DelegateReport, Message};

@@ -6,7 +6,7 @@ use crate::membership::Membership;
 use crate::progress::Progress;
 use crate::raft::Raft;
 use crate::roles::RoleState;
-use crate::types::{Config, HardState, Index, NodeId, Position, Term, Time};
+use crate::types::{Config, HardState, Index, NodeId, Position, Round, Term, Time};
 
 impl Raft {
     /// The latest time for the next call of [`step`](Self::step) with
@@ -135,5 +135,32 @@ impl Raft {
     /// [`Input::Read`](crate::Input::Read).
     pub fn has_lease(&self, now: Time) -> bool {
         self.role.as_leader().is_some_and(|leader| leader.holds_lease(&self.server, now))
+    }
+
+    /// Whether this member follows a leader that has quiesced, and so expects no heartbeats.
+    pub fn is_quiesced_follower(&self) -> bool {
+        matches!(&self.role, RoleState::Follower(follower) if follower.is_quiesced)
+    }
+
+    /// Whether the member may vote. After the loss of its disk, it may not until it is re-admitted.
+    pub fn may_vote(&self) -> bool {
+        self.server.may_vote()
+    }
+
+    /// When the last quiescence of this leader has ended.
+    pub fn woke_at(&self) -> Option<Time> {
+        self.role.as_leader()?.woke_at
+    }
+
+    /// The newest round that this member has opened as leader.
+    pub fn round(&self) -> Round {
+        self.role.as_leader().map_or(Round(0), |leader| leader.round)
+    }
+
+    /// The newest round that `id` has answered, if a transfer or a change may rely on that follower now.
+    pub fn answered_round(&self, id: NodeId, now: Time) -> Option<Round> {
+        let leader =
+            self.role.as_leader().filter(|leader| leader.has_answered(id, &self.server, now))?;
+        leader.followers.get(id).map(|progress| progress.round_heard)
     }
 }

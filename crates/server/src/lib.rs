@@ -35,8 +35,6 @@ mod error;
 mod gateway;
 #[doc(hidden)]
 pub mod grpc;
-#[doc(hidden)]
-pub mod internal;
 mod logger;
 mod metrics;
 mod operator_hints;
@@ -52,6 +50,7 @@ mod yielding;
 
 pub use backend::{Backend, LeaderRequestHandler};
 pub use command::{DATA_LOST, WRONG_CONFIGURATION, preflight_command, serve_command};
+pub use config::variables::{CLIENT_VARIABLES, variable_warnings};
 pub use edge::{
     ClientPort, ConnectionLimits, Encryption, HttpAccess, Listener, UnixSocket, serve_connections,
 };

@@ -2,8 +2,7 @@
 
 use driftless_node::raft::{Change, Membership, Role};
 use driftless_node::{Answer, Node};
-use driftless_typed::CallError;
-use driftless_typed::internal::{Delivery, Done};
+use driftless_typed::{CallError, Delivery, Done};
 use std::fmt::Display;
 
 /// For example "1, 2 and 3", or "none".

@@ -1,7 +1,7 @@
 //! The events of a typed state machine in one simulation, by which its subscribers are judged.
 
 use bytes::Bytes;
-use driftless_typed::internal::{Delivery, Emitted};
+use driftless_typed::{Delivery, Emitted};
 use std::collections::BTreeMap;
 
 /// The topics and the fingerprints of the events of one step.

@@ -1,6 +1,6 @@
 //! The checked properties, and how a check reports a violation.
 
-use driftless_host::internal::DIRECTORY;
+use driftless_host::DIRECTORY;
 use driftless_node::raft::GroupId;
 
 /// A property that every simulation checks.

@@ -21,10 +21,10 @@ use bytes::Bytes;
 use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
-use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Done, Origin, Step, admit};
-use driftless_typed::internal::{decode_request, encode_request, fingerprint};
-use driftless_typed::internal::{reply_in, succeeded, value_in};
-use driftless_typed::{App, CallError, Reader, Typed};
+use driftless_typed::{
+    Admitted, App, CallError, ClientAddress, Cursor, Done, Origin, Reader, Step, Typed, admit,
+    decode_request, encode_request, fingerprint, reply_in, succeeded, value_in,
+};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;

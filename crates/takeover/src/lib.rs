@@ -27,12 +27,8 @@ mod remedy;
 mod search;
 mod view;
 
-/// The items for the other packages of Driftless.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::files::{EtcdLog, Files, KeptLog, NodeLog, Promise, Rollback};
-    pub use crate::history::{History, Mark, Successor, restored_cluster_id};
-    pub use crate::position::Position;
-    pub use crate::remedy::{Relation, Remedy};
-    pub use crate::view::{Offer, Peer, Report, Stage, Step, View};
-}
+pub use files::{EtcdLog, Files, KeptLog, NodeLog, Promise, Rollback};
+pub use history::{History, Mark, Successor, restored_cluster_id};
+pub use position::Position;
+pub use remedy::{Relation, Remedy};
+pub use view::{Offer, Peer, Report, Stage, Step, View};

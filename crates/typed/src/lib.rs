@@ -47,28 +47,25 @@ pub use machine::Typed;
 pub use remote::request_id::{InvalidRequestId, RequestId};
 pub use state::Reader;
 
-/// The items that only `driftless` and the simulator need. They may change in any version.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::admission::{AGREEMENT_WAIT, Admitted, admit, admit_own};
-    pub use crate::encoding::{
-        Summary, decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
-        encode_checked, encode_request, encode_summarized, fingerprint, summarize,
-    };
-    pub use crate::entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
-    pub use crate::error::{command_error, read_error, unavailable};
-    pub use crate::feed::{Cursor, Delivery, Emitted, EventBudget};
-    pub use crate::panics::{current_command, panic_message, refusal_for_panic};
-    pub use crate::remote::caller::{Caller, Done, Wish};
-    pub use crate::remote::hosts::acceptor::{AcceptedStream, Acceptor};
-    pub use crate::remote::hosts::caller_cache::CallerCache;
-    pub use crate::remote::hosts::connections::{ConnectionId, SocketOrder};
-    pub use crate::remote::hosts::known_hosts::KnownHosts;
-    pub use crate::remote::hosts::multiplexer::{InvalidFrame, Multiplexer, StreamId, StreamRead};
-    pub use crate::remote::hosts::routing::{GroupLookup, Routing, redirection, route_stream};
-    pub use crate::remote::port::{Budget, Limits, Port, PortMember, Stage, TICK_INTERVAL, Ticket};
-    pub use crate::remote::route::HOST_IDS;
-    pub use crate::remote::wire;
-    pub use crate::replica::Step;
-    pub use crate::state::{explain, is_answering, share_events};
-}
+// For `driftless` and the simulator.
+pub use admission::{AGREEMENT_WAIT, Admitted, admit, admit_own};
+pub use encoding::{
+    Summary, decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
+    encode_checked, encode_request, encode_summarized, fingerprint, summarize,
+};
+pub use entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
+pub use error::{command_error, read_error, unavailable};
+pub use feed::{Cursor, Delivery, Emitted, EventBudget};
+pub use panics::{current_command, panic_message, refusal_for_panic};
+pub use remote::caller::{Caller, Done, Wish};
+pub use remote::hosts::acceptor::{AcceptedStream, Acceptor};
+pub use remote::hosts::caller_cache::CallerCache;
+pub use remote::hosts::connections::{ConnectionId, SocketOrder};
+pub use remote::hosts::known_hosts::KnownHosts;
+pub use remote::hosts::multiplexer::{InvalidFrame, Multiplexer, StreamId, StreamRead};
+pub use remote::hosts::routing::{GroupLookup, Routing, redirection, route_stream};
+pub use remote::port::{Budget, Limits, Port, PortMember, Stage, TICK_INTERVAL, Ticket};
+pub use remote::route::HOST_IDS;
+pub use remote::wire;
+pub use replica::Step;
+pub use state::{explain, is_answering, share_events};

@@ -83,7 +83,7 @@ impl From<BackupError> for MomentError {
 }
 
 /// Whether a backup takes a file with this name for one of its own, complete or not.
-pub(crate) fn is_own_file(name: &str) -> bool {
+pub fn is_file_of_backup(name: &str) -> bool {
     let name = name.strip_suffix(".part").unwrap_or(name);
     moment_in(name).is_some() || log_number_in(name).is_some()
 }

@@ -18,6 +18,7 @@ mod verify;
 
 pub use crate::error::LogError;
 pub use appender::LogAppender;
+pub use directory::is_file_of_backup;
 pub use directory::{BackupDirectory, Moment, MomentError, Span};
 pub use log::{LeaseTtl, LogHeader, LogReader, LogRecord, LogWriter};
 #[doc(hidden)]

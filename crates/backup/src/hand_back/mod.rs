@@ -28,7 +28,7 @@ use driftless_etcd_files::wal::{HardState, LogEntry, Metadata};
 use driftless_kv::History;
 use driftless_member::data_dir::{DataDirError, HandBack, Refusal, ResumeError, Resumed};
 use driftless_member::stopped::{StoppedError, StoppedMember};
-use driftless_takeover::internal as takeover;
+use driftless_takeover as takeover;
 use std::fs::File;
 use std::io::{self, BufWriter, Write as _};
 use std::ops::ControlFlow;

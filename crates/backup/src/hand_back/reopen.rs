@@ -5,7 +5,7 @@ use crate::{BackupError, EtcdMember};
 use driftless_etcd_files::wal::HardState;
 use driftless_member::data_dir::{EtcdDir, HandBack};
 use driftless_member::stopped::StoppedMember;
-use driftless_takeover::internal::Rollback;
+use driftless_takeover::Rollback;
 use std::io;
 
 const MUST_FINISH: &str = "the migration was interrupted at a moment that etcd's files cannot express. \
@@ -43,7 +43,7 @@ pub(super) fn reopen(directory: &EtcdDir, change: &HandBack) -> Result<(), HandB
         if term > before.term || !entries.is_empty() {
             // A vote for itself keeps etcd from granting one in this term.
             let vote = if term > before.term { etcd.log.metadata.node_id } else { before.vote };
-            driftless_etcd_files::internal::append_to_log(
+            driftless_etcd_files::wal::writer::append(
                 &log,
                 &entries,
                 HardState { term, vote, ..before },

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use driftless_api as pb;
 use driftless_api::request_op::Request;
-use driftless_etcd_files::internal::TRANSLATED_END;
+use driftless_etcd_files::wal::TRANSLATED_END;
 use driftless_kv::auth::AuthCommand;
 use driftless_kv::lease::LeaseCommand;
 use driftless_kv::{Command, Event, EventKind, KeyValue, Reader};

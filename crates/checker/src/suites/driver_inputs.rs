@@ -5,8 +5,7 @@ use crate::profile::Profile;
 use crate::scenes::membership::{after_change, with_changes};
 use crate::scenes::nodes::{idle, rules};
 use crate::{Action, Bounds, Limits, Rules, State, search};
-use driftless_raft::internal::{DriverInput, inform};
-use driftless_raft::{Change, NodeId, Promotion};
+use driftless_raft::{Change, DriverInput, NodeId, Promotion, inform};
 
 const HEARTBEAT: Bounds = Bounds { term_max: 2, heartbeats: 1, ..Bounds::NOTHING };
 

@@ -13,10 +13,9 @@ use super::mutations::print_row;
 use super::random::Random;
 use crate::disk;
 use crate::envelope::node_id;
-use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{
-    Config, Effect, Effects, Input, Membership, Memberships, Message, Moment, NodeId, Raft,
-    Restored, Role, Term, TermRange, Time,
+    Config, DriverInput, Effect, Effects, Input, Membership, Memberships, Message, Moment, NodeId,
+    Raft, Restored, Role, Term, TermRange, Time, inform,
 };
 use std::collections::BTreeMap;
 

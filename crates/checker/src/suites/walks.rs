@@ -18,8 +18,9 @@ use crate::situations::{
 };
 use crate::violation::{Check, catch};
 use crate::{Action, Bounds, ClockStep, NEW_DISK, Rules, State};
-use driftless_raft::internal::{DriverInput, inform};
-use driftless_raft::{Change, Effects, Input, Message, Moment, Raft, Role, SnapshotOutcome};
+use driftless_raft::{
+    Change, DriverInput, Effects, Input, Message, Moment, Raft, Role, SnapshotOutcome, inform,
+};
 
 const MEMBERS: usize = 5;
 /// The maximum number of messages in flight. Others are lost.

@@ -6,8 +6,7 @@ use crate::failure::{Context as _, Failure};
 use crate::output::{notify, print};
 use crate::snapshot::RestoreOptions;
 use clap::Args;
-use driftless_backup::continuous::{BackupDirectory, Moment, MomentError};
-use driftless_backup::internal::is_file_of_backup;
+use driftless_backup::continuous::{BackupDirectory, Moment, MomentError, is_file_of_backup};
 use driftless_backup::{Backup, BackupError};
 use std::path::{Path, PathBuf};
 
@@ -77,7 +76,7 @@ pub(super) fn export(ExportArguments { source, file }: &ExportArguments) -> Resu
         let text = "has the name of a file of the backup: choose another name or another directory";
         return Err(Failure::new(format!("{} {text}", file.display())));
     }
-    driftless_backup::internal::export(&source.load(&backup, moment, 0, &beside)?, file)?;
+    source.load(&backup, moment, 0, &beside)?.export(file)?;
     print(&format!("{} has {}\n", file.display(), describe(&moment)))
 }
 

@@ -278,7 +278,7 @@ impl RestoreOptions {
         if let Some(new) = replacement.begin(&source).map_err(failed)? {
             let target = RestoreTarget::reserve(&new).map_err(BackupError::Create)?;
             let backup = load(bump, target.directory())?;
-            let cluster = driftless_backup::internal::with_label(cluster, label, backup.revision());
+            let cluster = cluster.with_label(label, backup.revision());
             (object, _) = self.member.write(backup, name, &cluster, target)?;
             replacement.prepared().map_err(failed)?;
             let (revision, keys) = (&object["revision"], &object["keys"]);

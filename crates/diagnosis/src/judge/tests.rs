@@ -365,7 +365,7 @@ fn with_programs(found: [Option<Program>; 3], change: impl FnOnce(&mut [Member])
     change(&mut members);
     let ids = members.iter().map(|member| member.id.clone());
     let programs = ids.zip(found).filter_map(|(id, program)| Some((id, program?))).collect();
-    crate::internal::judge_with(&mut members, &programs)
+    crate::judge_with(&mut members, &programs)
 }
 
 #[test]
@@ -461,7 +461,7 @@ fn the_report_of_a_later_version_is_readable() {
         "members": [{"id": "a", "contact": "later", "later": null, "facts": {"later": 1.5,
             "failing": ["later"], "links": [{"contact": "later", "later": 1}], "disk": {"later": 1}}}]}"#;
     let report: StatusReport = serde_json::from_str(page).unwrap();
-    assert_eq!(serde_json::from_str::<crate::internal::StatusPage>(page).unwrap().report, report);
+    assert_eq!(serde_json::from_str::<crate::StatusPage>(page).unwrap().report, report);
     let problem = &report.verdict.problems[0];
     assert_eq!((problem.cause, problem.name()), (Cause::Unknown, "later"));
     assert_eq!(report.members[0].facts.as_ref().unwrap().failing, [Service::Other]);
@@ -470,7 +470,7 @@ fn the_report_of_a_later_version_is_readable() {
 #[test]
 fn a_member_that_is_not_compared_is_not_healthy_but_still_votes() {
     let accuse = |all: &mut [Member]| {
-        let absent = crate::internal::not_compared(&all[2].id);
+        let absent = crate::not_compared(&all[2].id);
         facts(all, 1).store.differing.push(absent);
     };
     assert_eq!(verdict(accuse), "degraded 1 not-compared:n3");

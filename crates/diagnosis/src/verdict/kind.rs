@@ -85,7 +85,7 @@ impl Problem {
     }
 
     /// Returns the name of its kind in JSON and in metrics, even if only a later version knows that kind.
-    pub(crate) fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         match (self.cause, self.link.split_once('#')) {
             (Cause::Unknown, Some((_, anchor))) => anchor,
             (cause, _) => cause.name(),

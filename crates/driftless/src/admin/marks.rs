@@ -9,7 +9,7 @@ use crate::storage::disk::{INTENT_PREFIX, START_FROM};
 use crate::storage::export_file::{self, ExportFileError};
 use crate::storage::restore::{Restoring, files_in};
 use crate::system::{Directory, path_from_bytes};
-use driftless_host::internal::BackupFile;
+use driftless_host::BackupFile;
 use driftless_node::Report;
 use driftless_node::codec::frame::HelloRefusal;
 use std::fs::{self, File};

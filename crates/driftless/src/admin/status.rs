@@ -2,9 +2,8 @@
 
 use crate::handle::Handle;
 use crate::operations::prometheus::verdict;
-use driftless_node::internal::Readmission;
 use driftless_node::machine::StateMachine;
-use driftless_node::{MemberKind, Status};
+use driftless_node::{MemberKind, Readmission, Status};
 use std::time::Duration;
 
 /// A consensus thread that is this late counts as blocked.

@@ -13,7 +13,7 @@ use crate::storage::disk::RealDisk;
 use crate::storage::metered::Metered;
 use crate::storage::restore::Restoring;
 use crate::storage::{InitialState, open_log};
-use driftless_host::internal::{BackupFile, DIRECTORY, Files, HOST_ID_MAX, LogPort, restore};
+use driftless_host::{BackupFile, DIRECTORY, Files, HOST_ID_MAX, LogPort, restore};
 use driftless_node::log::{Identity, Options as LogOptions, Owner};
 use std::fs::File;
 use std::io::BufReader;

@@ -26,11 +26,10 @@ use crate::storage::snapshot_thread::SnapshotThread;
 use crate::storage::{self, InitialState, Storage, owner_of};
 use crate::typed::options::ClientPort;
 use crate::typed::port::{BoundPort, PortPlan};
-use driftless_node::internal::MemberOptions;
 use driftless_node::log::{OpenError, Options as LogOptions, Owner};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId};
-use driftless_node::{Report, Status, check_log_options};
+use driftless_node::{NodeOptions, Report, Status, check_log_options};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -89,7 +88,7 @@ pub struct Builder<M> {
     pub(crate) machine: M,
     pub(crate) members: BTreeMap<NodeId, String>,
     listen: Option<String>,
-    pub(crate) options: MemberOptions,
+    pub(crate) options: NodeOptions,
     /// The calls of setters so far, which `options` includes.
     setters: Vec<options::Setter>,
     /// Whether the heartbeat interval was set, and does not follow the election timeout.
@@ -141,7 +140,7 @@ impl<M> Builder<M> {
             machine,
             members: BTreeMap::new(),
             listen: None,
-            options: MemberOptions::new(node_id),
+            options: NodeOptions::new(node_id),
             setters: Vec::new(),
             has_heartbeat_interval: false,
             log_options: None,

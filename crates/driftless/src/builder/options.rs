@@ -4,12 +4,11 @@ use crate::builder::Builder;
 use crate::typed::options::ClientPort;
 use crate::typed::port::PortPlan;
 use driftless_node::NodeOptions;
-use driftless_node::internal::MemberOptions;
 use driftless_typed::{App, Typed};
 use std::time::Duration;
 
 /// The effect of one call of a setter.
-pub(super) type Setter = Box<dyn Fn(&mut MemberOptions) + Send>;
+pub(super) type Setter = Box<dyn Fn(&mut NodeOptions) + Send>;
 
 /// Each setter overrides a part of the [`options`](Self::options), whichever is called first.
 impl<M> Builder<M> {
@@ -18,7 +17,7 @@ impl<M> Builder<M> {
     /// The builder sets the member's ID in the options.
     #[must_use]
     pub fn options(mut self, options: NodeOptions) -> Self {
-        self.options = options.into();
+        self.options = options;
         self.options.raft.id = self.node_id;
         for setter in &self.setters {
             setter(&mut self.options);
@@ -32,7 +31,7 @@ impl<M> Builder<M> {
     #[must_use]
     pub fn election_timeout(self, timeout: Duration) -> Self {
         let has_heartbeat_interval = self.has_heartbeat_interval;
-        self.set(move |MemberOptions { raft, .. }| {
+        self.set(move |NodeOptions { raft, .. }| {
             raft.election_timeout_us = micros(timeout);
             raft.election_jitter_us = raft.election_timeout_us / 10 * 3;
             if !has_heartbeat_interval {
@@ -129,23 +128,8 @@ impl<M> Builder<M> {
         self.set(move |options| options.compare_every_us = micros(interval))
     }
 
-    /// Adds addresses of peers whose IDs are not known. A member with data tries them for every peer,
-    /// if its own address has changed.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn unassigned_addresses(self, addresses: Vec<String>) -> Self {
-        self.set(move |options| options.unassigned_addresses.clone_from(&addresses))
-    }
-
-    /// Only members can add members: see [`Node::close_cluster`](driftless_node::Node::close_cluster).
-    #[doc(hidden)]
-    #[must_use]
-    pub fn closed_cluster(self) -> Self {
-        self.set(|options| options.is_cluster_closed = true)
-    }
-
     /// Applies `setter` now, and again if the options are replaced.
-    fn set(mut self, setter: impl Fn(&mut MemberOptions) + Send + 'static) -> Self {
+    fn set(mut self, setter: impl Fn(&mut NodeOptions) + Send + 'static) -> Self {
         setter(&mut self.options);
         self.setters.push(Box::new(setter));
         self

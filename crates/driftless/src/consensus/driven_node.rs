@@ -3,12 +3,12 @@
 use crate::aborting;
 use crate::consensus::apply_thread::ApplyWork;
 use crate::consensus::leadership::Follower;
-use driftless_node::internal::{Lineage, Readmission, lineage, readmissions};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
     Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Election, Event, FullDisks,
-    Members, Node, Status, VersionStatus, Waits, apply_detached, try_apply_inline,
+    Lineage, Members, Node, Readmission, Status, VersionStatus, Waits, apply_detached,
+    try_apply_inline,
 };
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -135,11 +135,11 @@ impl DrivenNode for Node {
     }
 
     fn readmissions(&self) -> BTreeMap<NodeId, Readmission> {
-        readmissions(self)
+        self.readmissions()
     }
 
     fn lineage(&self) -> Lineage {
-        lineage(self)
+        self.lineage()
     }
 
     fn next_heartbeat(&self) -> Option<Time> {
@@ -156,7 +156,7 @@ impl DrivenNode for Node {
     }
 
     fn successors(&self, now: Time) -> impl Iterator<Item = NodeId> {
-        driftless_node::internal::successors(self, now)
+        Node::successors(self, now)
     }
 
     fn elections(&self) -> Vec<Election> {

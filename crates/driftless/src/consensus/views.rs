@@ -3,9 +3,10 @@
 use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::leadership::Leadership;
 use crate::consensus::wait_history::WaitHistory;
-use driftless_node::internal::{Lineage, Readmission};
 use driftless_node::raft::{NodeId, Role, Term, Time};
-use driftless_node::{Comparison, Election, FullDisks, Members, Status, VersionStatus};
+use driftless_node::{
+    Comparison, Election, FullDisks, Lineage, Members, Readmission, Status, VersionStatus,
+};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -6,7 +6,7 @@ use super::view::MemberStart;
 use crate::admin::connection::{Executing, Reply, Service};
 use crate::admin::protocol::AdminError::{self, Negative, Refused};
 use crate::admin::protocol::Request;
-use driftless_host::internal::{GroupRecord, name_hosts};
+use driftless_host::{GroupRecord, name_hosts};
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;

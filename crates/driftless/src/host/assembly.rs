@@ -24,8 +24,8 @@ use crate::running::catch_panic;
 use crate::storage::disk::RealDisk;
 use crate::storage::snapshot_thread::{CancelOnDrop, ThrottledSnapshot};
 use crate::typed::port::{BoundPort, PortThread};
-use driftless_host::internal::{Files, HostCore, LogPort, Settings, Stored, WAKING_MAX};
-use driftless_node::internal::MemberOptions;
+use driftless_host::{Files, HostCore, LogPort, Settings, Stored, WAKING_MAX};
+use driftless_node::NodeOptions;
 use driftless_node::raft::Moment;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -36,7 +36,7 @@ use tokio::time::timeout;
 /// The settings, the data and the ports of a host, as its builder has prepared them.
 pub(crate) struct HostParts {
     pub(crate) groups: Groups,
-    pub(crate) options: MemberOptions,
+    pub(crate) options: NodeOptions,
     /// Whether the host must ask the other hosts to add it.
     pub(crate) is_joining: bool,
     pub(crate) storage: HostStorage,

@@ -8,7 +8,7 @@ use super::tasks;
 use crate::admin::connection::BackupParts;
 use crate::storage::export_file::{self, Export, ExportFileError, Exported};
 use crate::storage::whole_file;
-use driftless_host::internal::{Backup, BackupRequest, Command, Import, Reply};
+use driftless_host::{Backup, BackupRequest, Command, Import, Reply};
 use driftless_node::RequestError;
 use driftless_node::codec::{Version, Versions};
 use driftless_node::raft::{GroupId, NodeId};

@@ -7,7 +7,7 @@ use super::directory::{any_group_on, hosts_of, move_target, was_created_on};
 use super::error::{GroupError, refusal};
 use super::handle::Host;
 use super::view::View;
-use driftless_host::internal::{Command, DIRECTORY, Reply, State, VERSION};
+use driftless_host::{Command, DIRECTORY, Reply, State, VERSION};
 use driftless_node::RequestError;
 use driftless_node::raft::{GroupId, Index, NodeId};
 use std::collections::BTreeSet;

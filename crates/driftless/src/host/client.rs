@@ -8,12 +8,12 @@ use crate::net::security::Security;
 use crate::typed::background;
 use crate::typed::client::{Client, checked};
 use crate::typed::connection::{CallerTask, Opening, Stream, open};
-use driftless_host::internal::{DIRECTORY, HOST_ID_MAX};
+use driftless_host::{DIRECTORY, HOST_ID_MAX};
 use driftless_node::raft::{GroupId, Time};
-use driftless_typed::internal::{
-    Caller, CallerCache, ConnectionId, HOST_IDS, InvalidFrame, KnownHosts, SocketOrder, Wish,
+use driftless_typed::{
+    App, CallError, Caller, CallerCache, ConnectionId, HOST_IDS, InvalidFrame, KnownHosts,
+    SocketOrder, Wish,
 };
-use driftless_typed::{App, CallError};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::fmt;

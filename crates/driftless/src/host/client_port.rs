@@ -11,10 +11,10 @@ use super::streams::Connection;
 use crate::typed::connection::Stream;
 use crate::typed::listener::{OpenPort, accept};
 use crate::typed::service::GREETING_TIMEOUT;
-use driftless_host::internal::DIRECTORY;
-use driftless_node::internal::Lineage;
+use driftless_host::DIRECTORY;
+use driftless_node::Lineage;
 use driftless_node::raft::NodeId;
-use driftless_typed::internal::{
+use driftless_typed::{
     AcceptedStream, Acceptor, GroupLookup, InvalidFrame, Limits, Routing, route_stream,
 };
 use parking_lot::Mutex;

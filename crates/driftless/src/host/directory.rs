@@ -1,6 +1,6 @@
 //! Lookups in this host's copy of the directory, which may be behind the copies of other hosts.
 
-use driftless_host::internal::State;
+use driftless_host::State;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 

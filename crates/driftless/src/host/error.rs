@@ -1,6 +1,6 @@
 //! The errors of the operations on groups and hosts.
 
-use driftless_host::internal::Reply;
+use driftless_host::Reply;
 use driftless_node::RequestError;
 use driftless_node::raft::{GroupId, NodeId};
 

@@ -2,12 +2,10 @@
 
 use super::member_handle::{HandleParts, MemberHandle};
 use crate::typed::options::ClientPort;
-use driftless_host::internal::MachineRange;
-use driftless_host::internal::{Machine, erased};
+use driftless_host::{Machine, MachineRange, erased};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
-use driftless_typed::internal::{EventBudget, share_events};
-use driftless_typed::{App, Typed};
+use driftless_typed::{App, EventBudget, Typed, share_events};
 use std::fmt;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use crate::error::NodeFailure;
 use crate::handle::{Handle, TIMEOUT_MAX};
 use crate::metrics::Metrics;
 use crate::typed::background;
-use driftless_host::internal::{Directory, HostRequest, HostResponse, NewGroups, Reply, State};
+use driftless_host::{Directory, HostRequest, HostResponse, NewGroups, Reply, State};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Members, RequestError};

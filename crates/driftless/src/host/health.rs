@@ -5,7 +5,7 @@ use super::handle::Host;
 use super::tasks;
 use crate::metrics_text::MetricsText;
 use crate::operations::prometheus::{write_counters, write_durations, write_values};
-use driftless_host::internal::{Health, HostRequest, State, Survey};
+use driftless_host::{Health, HostRequest, State, Survey};
 use driftless_node::RequestError;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;

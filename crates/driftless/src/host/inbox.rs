@@ -5,7 +5,7 @@
 //! thread never looks at the inbox of an idle group.
 
 use crate::inbox::{ApplicationInbox, ApplicationMessage, Inbox, LinkMessage};
-use driftless_host::internal::{HostRequest, HostResponse, Import, JobDone, LogReport};
+use driftless_host::{HostRequest, HostResponse, Import, JobDone, LogReport};
 use driftless_node::raft::{GroupId, NodeId};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Wake, Waker};

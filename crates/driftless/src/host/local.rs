@@ -15,7 +15,7 @@ use crate::local::LocalCluster;
 use crate::running::on_new_thread;
 use crate::typed::connection::{Opened, Opening};
 use crate::typed::options::ClientPort;
-use driftless_host::internal::{DIRECTORY, Directory, Files, HOST_ID_MAX, LogPort};
+use driftless_host::{DIRECTORY, Directory, Files, HOST_ID_MAX, LogPort};
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Log, OpenError, Options};
 use driftless_node::raft::{Membership, NodeId};

@@ -7,7 +7,7 @@ use crate::inbox::PanicGuard;
 use crate::metrics::Counters;
 use crate::storage::log_thread::IDLE_AFTER;
 use crate::storage::{FULL_DISK_RETRY, IDLE_CHECK_INTERVAL};
-use driftless_host::internal::{IdleRun, LogPort, LogReport, LogRun, LogTask, NextRun};
+use driftless_host::{IdleRun, LogPort, LogReport, LogRun, LogTask, NextRun};
 use driftless_node::LogDone;
 use driftless_node::log::Options as LogOptions;
 use std::io;

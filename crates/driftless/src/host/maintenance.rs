@@ -6,7 +6,7 @@ use super::member_handle::AnyHandle;
 use super::tasks::for_each_group;
 use crate::operations::readiness::NotReady;
 use crate::typed::background::until;
-use driftless_host::internal::summarise;
+use driftless_host::summarise;
 use driftless_node::MemberKind;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;

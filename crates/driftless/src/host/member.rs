@@ -9,7 +9,7 @@ use crate::consensus::views::views;
 use crate::error::NodeFailure;
 use crate::inbox::answers::Answers;
 use crate::metrics::Counters;
-use driftless_host::internal::DIRECTORY;
+use driftless_host::DIRECTORY;
 use driftless_node::Node;
 use driftless_node::raft::GroupId;
 use std::any::Any;

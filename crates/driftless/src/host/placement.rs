@@ -4,7 +4,7 @@ use super::error::{GroupError, refusal};
 use super::handle::{Host, Placer};
 use super::progress::Operation;
 use super::tasks::{self, GROUPS_AT_ONCE};
-use driftless_host::internal::{Command, MovePlan, Moves, NewGroups, Reply, Survey, summarise};
+use driftless_host::{Command, MovePlan, Moves, NewGroups, Reply, Survey, summarise};
 use driftless_node::RequestError;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};

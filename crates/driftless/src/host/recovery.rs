@@ -9,7 +9,7 @@ use crate::admin::protocol::AdminError::{self, Refused, Unavailable};
 use crate::storage::disk::RealDisk;
 use crate::storage::whole_file;
 use crc32c::crc32c;
-use driftless_host::internal::{
+use driftless_host::{
     DIRECTORY, Files, GroupDisk, RecoveryPlan, Reply, Salvage, State, name_hosts, summarise,
 };
 use driftless_node::log::{Log, OpenError, Opened, Options};

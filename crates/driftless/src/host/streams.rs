@@ -3,7 +3,7 @@
 
 use crate::typed::connection::Stream;
 use driftless_node::raft::GroupId;
-use driftless_typed::internal::{InvalidFrame, Multiplexer, StreamId, StreamRead};
+use driftless_typed::{InvalidFrame, Multiplexer, StreamId, StreamRead};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::io;

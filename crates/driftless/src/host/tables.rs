@@ -1,7 +1,7 @@
 //! The tables of hosts and of groups that `driftless app` prints.
 
 use super::handle::Host;
-use driftless_host::internal::{State, Survey, name_hosts};
+use driftless_host::{State, Survey, name_hosts};
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;

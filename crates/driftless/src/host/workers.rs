@@ -7,7 +7,7 @@ use super::pool::{Pool, Work};
 use super::thread_tracker::ThreadTracker;
 use crate::metrics::Counters;
 use crate::storage::snapshot_thread::CancelOnDrop;
-use driftless_host::internal::{Job, JobKind, LogPort, LogTask};
+use driftless_host::{Job, JobKind, LogPort, LogTask};
 use driftless_node::raft::NodeId;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -5,7 +5,7 @@
 
 use crate::inbox::mailbox::Mailbox;
 use driftless_node::Answer;
-use driftless_typed::internal::Ticket;
+use driftless_typed::Ticket;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::runtime;

@@ -8,7 +8,7 @@ use crate::storage::export_file::OpenReply;
 use bytes::Bytes;
 use driftless_node::raft::Time;
 use driftless_node::{Answer, ClientRequest, LeaderReply, ReplyTo, RequestError, RequestToken};
-use driftless_typed::internal::{Budget, Ticket};
+use driftless_typed::{Budget, Ticket};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

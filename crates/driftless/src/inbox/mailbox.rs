@@ -4,7 +4,7 @@
 use crate::metrics::{Counters, add};
 use bytes::Bytes;
 use driftless_node::{Answer, RequestError};
-use driftless_typed::internal::{Budget, Ticket};
+use driftless_typed::{Budget, Ticket};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

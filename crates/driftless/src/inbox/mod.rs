@@ -28,7 +28,7 @@ pub(crate) use links::{LinkInbox, LinkMessage, PeerLink};
 use application::MemberMessage;
 use driftless_node::raft::Time;
 use driftless_node::{ComparisonDone, Event};
-use driftless_typed::internal::Budget;
+use driftless_typed::Budget;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -7,7 +7,7 @@
 use crate::net::address::{self, Address};
 use crate::net::resolve::{connect, first_success};
 use crate::net::security::{Connection, Security};
-use driftless_typed::internal::{decode_tolerantly, encode};
+use driftless_typed::{decode_tolerantly, encode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

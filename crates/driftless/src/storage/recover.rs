@@ -2,10 +2,8 @@
 
 use crate::cluster_id::GROUP;
 use crate::storage::disk::RealDisk;
-use driftless_node::internal::cluster_after_recovery;
-use driftless_node::log::internal::write_cluster;
 use driftless_node::log::{Log, OpenError, Opened, Options};
-use driftless_node::{NoSurvivor, Recovered, recovery};
+use driftless_node::{NoSurvivor, Recovered, cluster_after_recovery, recovery};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -53,7 +51,7 @@ pub fn recover(directory: impl AsRef<Path>) -> Result<Recovered, RecoverError> {
     let (record, recovered) = recovery(&identity, &group).map_err(RecoverError::NoSurvivor)?;
 
     // The record comes last, because a repeated recovery stops at once if it finds this member alone.
-    write_cluster(&mut log, cluster_after_recovery(&identity)).map_err(RecoverError::Write)?;
+    log.write_cluster(cluster_after_recovery(&identity)).map_err(RecoverError::Write)?;
     log.append(&[record]).map_err(|error| RecoverError::Write(io::Error::other(error)))?;
     Ok(recovered)
 }

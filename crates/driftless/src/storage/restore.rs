@@ -5,7 +5,6 @@ use crate::storage::disk::{
     ADMIN_SOCKET, INTENT_PREFIX, LOCK, RESTORING, RealDisk, SNAPSHOTS, START_FROM,
 };
 use driftless_node::codec::{Version, Versions};
-use driftless_node::log::internal::write_cluster;
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Membership, NodeId, Position};
@@ -135,7 +134,7 @@ impl Restoring {
     ) -> Result<(), RestoreMemberError> {
         let mut state =
             restored_state_of(self.last, self.agreed, GROUP, membership, members, checksum);
-        driftless_node::internal::add_removed(&mut state, &self.removed);
+        driftless_node::add_removed(&mut state, &self.removed);
         self.complete_with(cluster, node_id, state, machine.snapshot().as_mut())
     }
 
@@ -227,7 +226,7 @@ fn create(
     let saved = snapshots.save_first(&state.meta, &state.sidecar, identity.incarnation, frozen);
     saved.map_err(io::Error::other)?;
     log.append(&[state.record]).map_err(io::Error::other)?;
-    write_cluster(&mut log, state.cluster)?;
+    log.write_cluster(state.cluster)?;
     log.idle().map_err(io::Error::other)?;
     drop(log);
     disk.remove(RESTORING)?;

@@ -1,7 +1,6 @@
 //! The thread for the connections and timers of typed calls, so that callers may use any executor.
 
-use driftless_typed::CallError;
-use driftless_typed::internal::unavailable;
+use driftless_typed::{CallError, unavailable};
 use parking_lot::Mutex;
 use std::io;
 use tokio::runtime;

@@ -4,9 +4,10 @@ use super::background;
 use crate::aborting::{Afterwards, refusing_panics};
 use crate::handle::Handle;
 use bytes::Bytes;
-use driftless_typed::internal::{AGREEMENT_WAIT, Admitted, admit_own, command_error, read_error};
-use driftless_typed::internal::{explain, reply_in, value_in};
-use driftless_typed::{App, CallError, Typed};
+use driftless_typed::{
+    AGREEMENT_WAIT, Admitted, App, CallError, Typed, admit_own, command_error, explain, read_error,
+    reply_in, value_in,
+};
 use tokio::time::{Instant, timeout_at};
 
 impl<A: App> Handle<Typed<A>> {

@@ -7,8 +7,10 @@ use crate::handle::{TIMEOUT, TIMEOUT_MAX};
 use crate::net::address;
 use crate::net::security::Security;
 use bytes::Bytes;
-use driftless_typed::internal::{Caller, Wish, decode_tolerantly, encode_request, reply_in};
-use driftless_typed::{App, CallError, Events, Queries, RequestId};
+use driftless_typed::{
+    App, CallError, Caller, Events, Queries, RequestId, Wish, decode_tolerantly, encode_request,
+    reply_in,
+};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt;

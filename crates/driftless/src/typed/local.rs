@@ -7,8 +7,7 @@ use super::service::Service;
 use crate::cluster_id::ClusterId;
 use crate::local::{LocalCluster, LocalPort};
 use driftless_node::raft::NodeId;
-use driftless_typed::internal::{explain, unavailable};
-use driftless_typed::{App, CallError, Typed};
+use driftless_typed::{App, CallError, Typed, explain, unavailable};
 use std::io;
 use tokio::runtime;
 

@@ -2,7 +2,7 @@
 
 use crate::cluster_id::ClusterId;
 use crate::net::security::Security;
-use driftless_typed::internal::Limits;
+use driftless_typed::Limits;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

@@ -12,7 +12,7 @@ use crate::net::address;
 use crate::net::listen::PeerListener;
 use crate::net::security::Security;
 use crate::system::open_files_max;
-use driftless_node::internal::MemberOptions;
+use driftless_node::NodeOptions;
 use driftless_node::machine::StateMachine;
 use driftless_typed::{App, Typed};
 use std::io;
@@ -73,7 +73,7 @@ impl BoundPort {
     pub(crate) fn bind(
         mut options: ClientPort,
         cluster: ClusterId,
-        node: &MemberOptions,
+        node: &NodeOptions,
         peer_security: Option<Arc<dyn Security>>,
     ) -> Result<Self, StartError> {
         if let Some(security) = &options.security {

@@ -5,15 +5,13 @@ use crate::handle::Handle;
 use crate::inbox::Operation;
 use crate::inbox::mailbox::Mailbox;
 use bytes::Bytes;
-use driftless_node::Members;
 use driftless_node::codec::Versions;
-use driftless_node::internal::Lineage;
 use driftless_node::raft::{NodeId, Time};
-use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Origin, admit, unavailable};
-use driftless_typed::internal::{
-    Limits, Port, PortMember, Stage, TICK_INTERVAL, Ticket, is_answering,
+use driftless_node::{Lineage, Members};
+use driftless_typed::{
+    Admitted, App, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
+    TICK_INTERVAL, Ticket, Typed, admit, is_answering, unavailable,
 };
-use driftless_typed::{App, CallError, Typed};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::io;

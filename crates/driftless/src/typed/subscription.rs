@@ -3,10 +3,9 @@
 use super::connection::CallerTask;
 use crate::handle::{Handle, TIMEOUT_MAX};
 use bytes::Bytes;
-use driftless_typed::internal::{
-    Cursor, Delivery, Wish, decode_tolerantly, read_error, unavailable,
+use driftless_typed::{
+    CallError, Cursor, Delivery, Events, Typed, Wish, decode_tolerantly, read_error, unavailable,
 };
-use driftless_typed::{CallError, Events, Typed};
 use std::fmt;
 use std::future::poll_fn;
 use std::pin::Pin;

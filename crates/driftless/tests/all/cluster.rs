@@ -10,12 +10,11 @@ use tokio::time::Instant;
 
 /// Early and frequent snapshots; the log keeps entries that followers may need.
 fn frequent_snapshots(id: NodeId) -> NodeOptions {
-    NodeOptions {
-        snapshot_every_entries: 40,
-        retained_entries: 5,
-        snapshot_chunk_bytes: 16 << 10,
-        ..fast_elections(id)
-    }
+    let mut options = fast_elections(id);
+    options.snapshot_every_entries = 40;
+    options.retained_entries = 5;
+    options.snapshot_chunk_bytes = 16 << 10;
+    options
 }
 
 /// Options with which the log keeps no entries for followers.
@@ -158,7 +157,11 @@ async fn without_a_quorum_requests_end_at_their_deadline() {
 /// are known to be newer.
 #[tokio::test]
 async fn commands_may_exceed_the_message_size() {
-    let large = |id| NodeOptions { command_bytes_max: 32 << 20, ..NodeOptions::new(id) };
+    let large = |id| {
+        let mut options = NodeOptions::new(id);
+        options.command_bytes_max = 32 << 20;
+        options
+    };
     let cluster = Cluster::new(2, large);
     let running = cluster.start_all();
     let command = Bytes::from(vec![7; 20 << 20]);

@@ -3,8 +3,8 @@
 use crate::support::{Cluster, Recorder, contents, fast_elections, soon};
 use driftless::raft::ChangeRefusal;
 use driftless::{
-    Builder, Handle, JoinError, LookupError, MemberKind, NodeId, NodeOptions, RequestError, Role,
-    Running, StartError,
+    Builder, Handle, JoinError, LookupError, MemberKind, NodeId, RequestError, Role, Running,
+    StartError,
 };
 use driftless_harness::TIMEOUT;
 use std::time::Duration;
@@ -144,7 +144,8 @@ async fn a_join_that_cannot_work_is_refused_before_anything_is_written() {
     let other = Builder::new(NodeId(3), "other", cluster.directory_of(3), Recorder::default());
     let error = refusal(other.member(NodeId(3), &cluster.addresses[2]), contact);
     assert!(matches!(error, JoinError::AnotherCluster { .. }), "{error}");
-    let witness = NodeOptions { witness: true, ..fast_elections(NodeId(3)) };
+    let mut witness = fast_elections(NodeId(3));
+    witness.witness = true;
     assert!(matches!(refusal(own(&cluster, 3).options(witness), contact), JoinError::Witness));
 
     let impatient = || own(&cluster, 3).election_timeout(Duration::from_millis(20));

@@ -48,11 +48,10 @@ async fn a_restarted_member_has_its_state() {
 }
 
 fn frequent_snapshots(id: NodeId) -> NodeOptions {
-    NodeOptions {
-        snapshot_every_entries: 10,
-        retained_entries: 0,
-        ..LocalCluster::<Recorder>::options(id)
-    }
+    let mut options = LocalCluster::<Recorder>::options(id);
+    options.snapshot_every_entries = 10;
+    options.retained_entries = 0;
+    options
 }
 
 #[tokio::test]

@@ -21,7 +21,9 @@ struct Group {
 const ELECTION_TIMEOUT: Duration = Duration::from_millis(200);
 
 fn options(id: NodeId) -> NodeOptions {
-    NodeOptions { readmit_lost_disks: true, ..fast_elections(id) }
+    let mut options = fast_elections(id);
+    options.readmit_lost_disks = true;
+    options
 }
 
 impl Group {

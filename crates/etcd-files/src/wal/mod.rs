@@ -9,13 +9,15 @@
 //! content, and only a record that nothing follows can be an interrupted write.
 
 #[doc(hidden)]
-pub(crate) mod requests;
+mod requests;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]
 pub mod v2;
 #[doc(hidden)]
 pub mod writer;
+
+pub use requests::{Digest, TRANSLATED_END, digests};
 
 use crate::bbolt::ReadAt;
 use bytes::{Buf as _, Bytes};

@@ -37,7 +37,7 @@ pub struct Writer<W> {
 }
 
 /// Appends entries and a state to the log in `directory`, durably. etcd must not run.
-pub(crate) fn append(directory: &Path, entries: &[LogEntry], state: HardState) -> io::Result<()> {
+pub fn append(directory: &Path, entries: &[LogEntry], state: HardState) -> io::Result<()> {
     let path =
         files(directory, u64::MAX).map_err(io::Error::other)?.pop().expect("a log has a file");
     let file = File::options().read(true).write(true).open(&path)?;

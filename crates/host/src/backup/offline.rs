@@ -7,12 +7,10 @@ use crate::files::{Files, GroupDisk};
 use crate::report::{Integrity, LogFacts};
 use crate::survivor::{Risk, Survivor};
 use bytes::Bytes;
-use driftless_node::Replay;
 use driftless_node::codec::EntryKind;
-use driftless_node::internal::{PortableEntry, read_sidecar};
-use driftless_node::log::internal::opened_store;
-use driftless_node::log::{Disk, Opened, Recovered, SnapshotReader};
+use driftless_node::log::{Disk, Opened, Recovered, SnapshotReader, SnapshotStore};
 use driftless_node::raft::{GroupId, Index, NodeId, Position};
+use driftless_node::{PortableEntry, Replay, read_sidecar};
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
@@ -218,7 +216,7 @@ impl StoppedHost {
     ) -> io::Result<Option<SnapshotReader<<GroupDisk as Disk>::File>>> {
         match snapshot_position(stored) {
             Position::ZERO => Ok(None),
-            last => opened_store(self.files.for_log())
+            last => SnapshotStore::opened(self.files.for_log())
                 .read(stored.group, last)
                 .map(Some)
                 .map_err(io::Error::other),

@@ -9,12 +9,14 @@ use crate::log::first_record;
 use crate::spread::Spread;
 use bytes::Bytes;
 use driftless_node::codec::{Entry, Version, Versions};
-use driftless_node::internal::{ContinuedLog, read_sidecar, record_bytes};
 use driftless_node::log::{Identity, Log, Options, Record};
 use driftless_node::machine::Snapshot;
 use driftless_node::raft::Zone;
 use driftless_node::raft::{GroupId, HardState, Index, Membership, NodeId, Position};
-use driftless_node::{RestoredState, continued_state, restored_state_of, versions_in};
+use driftless_node::{
+    ContinuedLog, RestoredState, continued_state, read_sidecar, record_bytes, restored_state_of,
+    versions_in,
+};
 use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read};
 

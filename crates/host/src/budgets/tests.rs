@@ -2,7 +2,7 @@
 
 use super::{KEPT_BYTES_MAX, MemoryBudget, SpaceBudget};
 use crate::directory::Slot;
-use driftless_node::internal::Memory;
+use driftless_node::Memory;
 use driftless_node::log::Room;
 
 #[test]

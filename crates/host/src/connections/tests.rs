@@ -1,7 +1,7 @@
 //! One connection, with an election timeout of 100 microseconds.
 
 use super::{Connections, Direction};
-use driftless_node::codec::internal::HostHeartbeat;
+use driftless_node::codec::HostHeartbeat;
 use driftless_node::raft::{GroupId, Index, NodeId, Time};
 use driftless_node::{Frame, LinkId};
 

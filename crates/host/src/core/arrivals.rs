@@ -8,7 +8,7 @@ use crate::directory::DIRECTORY;
 use crate::job::JobDone;
 use crate::port::MemberEvent;
 use bytes::Bytes;
-use driftless_node::codec::internal::HostFrame;
+use driftless_node::codec::HostFrame;
 use driftless_node::raft::GroupId;
 use driftless_node::{LinkId, LogDone};
 use std::cmp::Reverse;

@@ -8,8 +8,7 @@ use crate::report::{HostFacts, HostReport};
 use crate::summary::name_groups;
 use bytes::Bytes;
 use driftless_node::Frame;
-use driftless_node::codec::internal::HostFrame;
-use driftless_node::internal::SharedNode;
+use driftless_node::codec::HostFrame;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use std::collections::BTreeMap;
 

@@ -10,10 +10,8 @@ use crate::connections::Direction;
 use crate::directory::{DIRECTORY, host_of};
 use crate::port::HostAction;
 use bytes::Bytes;
-use driftless_node::codec::PeerFrame;
 use driftless_node::codec::frame::HEADER_BYTES;
-use driftless_node::codec::internal::HostFrame;
-use driftless_node::internal::SharedNode;
+use driftless_node::codec::{HostFrame, PeerFrame};
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Event, LinkId};
 

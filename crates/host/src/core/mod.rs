@@ -33,10 +33,9 @@ use crate::port::{HostAction, HostEvent, Settings};
 use crate::schedule::Schedule;
 use crate::shared::{OWN_TOKENS, Requester, Shared};
 use arrivals::{Arrival, Arrivals};
-use driftless_node::internal::{Memory, SharedNode, new_node};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{GroupId, Index, Moment, Time};
-use driftless_node::{Event, Node, RequestToken, StartError};
+use driftless_node::{Event, Memory, Node, RequestToken, StartError};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -120,7 +119,7 @@ impl HostCore {
         let missing = StartError::Machine("the log has no directory of groups");
         let StoredMember { recovered, peers } = members.remove(&Slot::DIRECTORY).ok_or(missing)?;
         let durable = Durable::default();
-        let mut node = new_node(options, identity.clone(), recovered, peers, &durable, moment)?;
+        let mut node = Node::new(options, identity.clone(), recovered, peers, &durable, moment)?;
         node.record_commits();
         if settings.adds_itself {
             node.add_itself();

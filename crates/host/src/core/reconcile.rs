@@ -15,7 +15,6 @@ use super::{HostCore, RESUME_TIMEOUTS, Stage};
 use crate::directory::DIRECTORY;
 use crate::port::{HostAction, MemberEvent};
 use crate::shared::{DirectoryAnswer, DirectoryRequest, Operation, Requester};
-use driftless_node::internal::SharedNode;
 use driftless_node::raft::GroupId;
 use driftless_node::{Answer, ClientRequest, RequestToken};
 

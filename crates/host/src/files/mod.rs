@@ -11,7 +11,6 @@ mod tests;
 use crate::directory::Slot;
 use any_disk::{AnyDisk, AnyFile};
 use driftless_node::SnapshotPort;
-use driftless_node::log::internal::opened_store;
 use driftless_node::log::{Disk, SnapshotStore};
 use driftless_node::raft::GroupId;
 use names::SnapshotNames;
@@ -69,7 +68,7 @@ impl Files {
     /// The snapshots of one member.
     pub(crate) fn port(&self, slot: Slot, group: GroupId) -> SnapshotPort<GroupDisk> {
         let disk = GroupDisk { files: self.clone(), user: User::Member { slot, group } };
-        SnapshotPort::new(opened_store(disk), slot.in_log())
+        SnapshotPort::new(SnapshotStore::opened(disk), slot.in_log())
     }
 
     /// The members that have snapshots.

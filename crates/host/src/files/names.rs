@@ -1,7 +1,7 @@
 //! The names of all snapshot files, by member.
 
 use crate::directory::Slot;
-use driftless_node::log::internal::snapshot_file;
+use driftless_node::log::snapshot::FileName;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// # Invariants
@@ -44,7 +44,7 @@ impl SnapshotNames {
 
     fn restore_invariants(&mut self, slot: Slot) {
         let names = &self.by_member[&slot];
-        let is_part = |name: &String| snapshot_file(name).is_some_and(|file| file.is_part);
+        let is_part = |name: &String| FileName::parse(name).is_some_and(|file| file.is_part);
         if names.len() > 1 || names.iter().any(is_part) {
             self.changing.insert(slot);
         } else {
@@ -58,7 +58,7 @@ impl SnapshotNames {
 }
 
 fn slot_of(path: &str) -> Option<Slot> {
-    snapshot_file(path).map(|file| Slot::from_log(file.group))
+    FileName::parse(path).map(|file| Slot::from_log(file.group))
 }
 
 fn file_name(path: &str) -> &str {

@@ -9,8 +9,7 @@
 use super::task::{LogReport, Release};
 use crate::directory::Slot;
 use crate::files::GroupDisk;
-use driftless_node::log::AppendError;
-use driftless_node::log::internal::{Copier, Notes, Pin, SharedLog};
+use driftless_node::log::{AppendError, Copier, Notes, Pin, SharedLog};
 use driftless_node::raft::Index;
 use std::collections::BTreeSet;
 

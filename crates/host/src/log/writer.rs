@@ -9,12 +9,12 @@ use super::peers::{KnownPeers, decode_peers, encode_peers};
 use super::task::{LogReport, MemberResult};
 use crate::directory::Slot;
 use crate::files::GroupDisk;
-use driftless_node::LogDone;
 use driftless_node::codec::Entries;
-use driftless_node::internal::record_bytes;
-use driftless_node::log::internal::{Notes, SharedLog};
-use driftless_node::log::{AcknowledgedState, AppendError, KnownPeer, Record, Room, SnapshotMeta};
+use driftless_node::log::{
+    AcknowledgedState, AppendError, KnownPeer, Notes, Record, Room, SharedLog, SnapshotMeta,
+};
 use driftless_node::raft::{HardState, Membership, NodeId, Position, Ticket};
+use driftless_node::{LogDone, record_bytes};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The approximate maximum size of the records that share one write and one sync.

@@ -11,9 +11,9 @@ use crate::panics::catch_panic;
 use crate::port::HostAction;
 use crate::shared::{DirectoryAnswer, OWN_TOKENS, Shared};
 use driftless_node::codec::EntryKind;
-use driftless_node::internal::{Memory, SharedNode, record_bytes};
 use driftless_node::{
-    Action, Answer, ApplyJob, Event, LogDone, LogJob, Report, RequestToken, SnapshotJob, StopReason,
+    Action, Answer, ApplyJob, Event, LogDone, LogJob, Memory, Report, RequestToken, SnapshotJob,
+    StopReason, record_bytes,
 };
 
 impl Member {

@@ -4,7 +4,6 @@
 use crate::directory::{DIRECTORY, host_of};
 use crate::random::mix;
 use crate::shared::{OWN_TOKENS, Shared};
-use driftless_node::internal::{SharedNode, successors};
 use driftless_node::raft::{GroupId, NodeId, Role, Term, Time};
 use driftless_node::{Answer, ClientRequest, Node, RequestToken};
 
@@ -122,7 +121,7 @@ impl Balancer {
             return None;
         }
         self.attempts += 1;
-        if successors(node, shared.now).next() != Some(preferred) {
+        if node.successors(shared.now).next() != Some(preferred) {
             // That voter is not fit to lead, or still catches up.
             self.plan_again(node, shared);
             return None;

@@ -3,7 +3,6 @@
 use super::next_duty::{Duty, LeaderView, next_duty};
 use crate::directory::Command;
 use crate::shared::{OWN_TOKENS, Operation, Requester, Shared};
-use driftless_node::internal::SharedNode;
 use driftless_node::raft::{Change, GroupId, NodeId, NodeSet, Role, Time};
 use driftless_node::{Action, Answer, ClientRequest, Node, RequestToken};
 

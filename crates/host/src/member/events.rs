@@ -11,7 +11,6 @@ use crate::panics::catch_panic;
 use crate::port::{HostAction, MemberEvent};
 use crate::shared::Shared;
 use bytes::Bytes;
-use driftless_node::internal::{SharedNode, begin_with_snapshot};
 use driftless_node::raft::{Change, ChangeRefusal, Index, NodeId};
 use driftless_node::{
     Action, Answer, ClientRequest, Event, LinkId, LogDone, RequestError, SnapshotDone, StopReason,
@@ -182,7 +181,7 @@ impl Member {
                 self.exports.on_chunk_read(call, done, shared);
             }
             FilesOutcome::Imported(meta) => {
-                begin_with_snapshot(&mut self.node, shared.moment(), meta, &mut self.actions);
+                self.node.begin_with_snapshot(shared.moment(), meta, &mut self.actions);
             }
             FilesOutcome::Done(done) => {
                 if let SnapshotDone::Chunk { to, .. } = done {

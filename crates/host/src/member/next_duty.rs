@@ -6,7 +6,6 @@
 //! The step follows from the membership and the record alone, so a new leader continues where the group is.
 
 use crate::directory::{Command, GroupRecord, Move, host_of};
-use driftless_node::internal::SharedNode;
 use driftless_node::raft::{Change, GroupId, Membership, NodeId};
 use driftless_node::{MemberChange, Node};
 use std::collections::BTreeSet;

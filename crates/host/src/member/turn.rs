@@ -5,9 +5,8 @@ use super::duties::NodeDuty;
 use super::{Member, Phase};
 use crate::panics::catch_panic;
 use crate::shared::Shared;
-use driftless_node::internal::{Memory, SharedNode, continue_alone};
 use driftless_node::raft::{Moment, Role, Time};
-use driftless_node::{Event, LogDone};
+use driftless_node::{Event, LogDone, Memory};
 
 /// The members of a typed state machine propose a command each when they start. So only further batches
 /// show that a group has clients.
@@ -111,7 +110,7 @@ impl Member {
                 self.channels.reset(shared, &mut self.events);
                 self.advance(shared);
                 self.set_limits(shared);
-                continue_alone(&mut self.node, shared.moment(), &mut self.actions);
+                self.node.continue_alone(shared.moment(), &mut self.actions);
                 self.advance(shared);
             }
             Some(NodeDuty::ContinueAlone) | None => {}

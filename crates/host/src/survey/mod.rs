@@ -40,7 +40,7 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Replaces the reports by the responses of all hosts to [`HostRequest::Members`](crate::internal::HostRequest).
+    /// Replaces the reports by the responses of all hosts to [`HostRequest::Members`](crate::HostRequest).
     pub fn add_round(&mut self, directory: State, responses: Vec<(NodeId, HostResponse)>) {
         self.directory = directory;
         self.hosts.clear();

@@ -218,8 +218,9 @@ impl Lessor {
         lessor
     }
 
-    /// Records expiries after three seconds, like release 0.1.5. Simulations of a minute then reach the records.
-    pub(crate) fn recording_early(mut self) -> Self {
+    /// Records expiries after three seconds, so that simulations of a minute reach the records.
+    #[must_use]
+    pub fn recording_early(mut self) -> Self {
         self.record_after_ms = 3_000;
         let ids: Vec<i64> = self.leases.keys().copied().collect();
         for id in ids {
@@ -323,7 +324,7 @@ impl Lessor {
     /// Whether to propose a command of [`Self::poll`] only after a read barrier. A leader that has lost
     /// its majority does not know this at once, and what it appends meanwhile can be committed after the
     /// outage. Renewals are not delayed by this, nor are the later commands for leases that end together.
-    pub(crate) fn needs_barrier(&self, number: u64) -> bool {
+    pub fn needs_barrier(&self, number: u64) -> bool {
         match self.in_flight.get(&number).map(|command| &command.content) {
             Some(Content::Checkpoint(records)) => records.iter().all(|(_, it)| it.is_some()),
             Some(Content::Expire(leases)) => {

@@ -47,8 +47,8 @@ impl Reader {
         }
     }
 
-    /// See [`crate::internal::is_evacuating`].
-    pub(crate) fn is_evacuating(&self) -> bool {
+    /// Whether [`Self::sweep`] can release segments, possibly after [`Self::transfer_values`].
+    pub fn is_evacuating(&self) -> bool {
         let shared = self.shared();
         !shared.has_location_pins() && shared.state.read().versioned.arena.has_sparse()
     }

@@ -2,7 +2,6 @@
 
 use crate::random::Random;
 use crate::support::{do_compact, do_delete, do_put, snapshot};
-use driftless_kv::internal::is_evacuating;
 use driftless_kv::{RangeRequest, Store};
 use driftless_machine::StateMachine;
 
@@ -144,9 +143,9 @@ fn a_store_is_not_evacuating_while_a_backup_prevents_that() {
     let reader = store.reader();
     let (backup, before) = (reader.history(), reader.size().total_bytes);
     while reader.sweep() {}
-    assert!(!is_evacuating(&reader));
+    assert!(!reader.is_evacuating());
     drop(backup);
-    assert!(is_evacuating(&reader));
+    assert!(reader.is_evacuating());
     while reader.sweep() {}
-    assert!(!is_evacuating(&reader) && reader.size().total_bytes < before / 4);
+    assert!(!reader.is_evacuating() && reader.size().total_bytes < before / 4);
 }

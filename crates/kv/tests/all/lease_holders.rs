@@ -1,7 +1,6 @@
 //! Live and dead holders of leases beside slow commits, in virtual time, judged by what the clients see.
 
 use crate::random::Random;
-use driftless_kv::internal::recording_early;
 use driftless_kv::lease::{
     GrantId, LeaseChange, LeaseCommand, Lessor, LessorOptions, NumberedCommand, Renewal,
 };
@@ -92,7 +91,7 @@ fn renewals_wait_for_no_commit_and_the_leases_of_dead_clients_end() {
 
 #[test]
 fn the_model_detects_renewals_that_wait() {
-    let lessor = recording_early(Lessor::new(1, &[], 0, 0, OPTIONS));
+    let lessor = Lessor::new(1, &[], 0, 0, OPTIONS).recording_early();
     let seen = run(lessor, 3_000, &mut Random(0));
     assert!(seen.longest_renewal_ms > 3_000, "{seen:?}");
 }

@@ -6,7 +6,6 @@
 
 use crate::random::Random;
 use crate::support::apply;
-use driftless_kv::internal::recording_early;
 use driftless_kv::lease::{
     LeaseChanges, LeaseCommand, Lessor, LessorOptions, NumberedCommand, Renewal,
 };
@@ -78,7 +77,7 @@ fn take_over(store: &mut Store, term: u64, at_ms: u64) -> (Lessor, LeaseChanges)
     let managed = store.reader().manage_leases(term).unwrap();
     let lessor = Lessor::new(term, &managed.leases, managed.clock_ms, at_ms, OPTIONS);
     // A lease without a record would only start again with its full TTL.
-    (recording_early(lessor), managed.changes)
+    (lessor.recording_early(), managed.changes)
 }
 
 impl World {
@@ -206,7 +205,7 @@ impl World {
                 lease.latest_ms = lease.latest_ms.max(self.served_ms + (ttl + 1) * 1_000);
             }
             while let Some(next) = self.poll() {
-                if !driftless_kv::internal::needs_barrier(&self.lessor, next.number) {
+                if !self.lessor.needs_barrier(next.number) {
                     self.commit(next.command);
                 }
             }
@@ -279,7 +278,7 @@ fn a_lease_ends_however_long_the_commands_of_the_lessor_take() {
         let grace_ms = world.random.pick(&[2_000, 7_500]);
         world.lessor = Lessor::new(1, &[], 0, 0, LessorOptions { grace_ms, ..OPTIONS });
         if seed % 2 == 1 {
-            world.lessor = recording_early(world.lessor);
+            world.lessor = world.lessor.recording_early();
         }
         let slowest_ms = 1_000 + world.random.below(5_000);
         let spread_ms = world.random.pick(&[1, slowest_ms / 2, slowest_ms]);

@@ -1,7 +1,6 @@
 //! The lessor of one leader, step by step.
 
 use driftless_kv::Command;
-use driftless_kv::internal::recording_early;
 use driftless_kv::lease::{
     Checkpoint, Expire, GrantId, LeaseChange, LeaseClock, LeaseCommand, LeaseState, Lessor,
     LessorOptions, NumberedCommand, Renewal,
@@ -20,7 +19,7 @@ fn granted(lessor: &mut Lessor, id: i64, ttl: i64, now_ms: u64) {
 
 /// A lessor without leases that began at time 0, at time 2,000. It records expiries after three seconds.
 fn lessor() -> Lessor {
-    let mut lessor = recording_early(Lessor::new(1, &[], 0, 0, OPTIONS));
+    let mut lessor = Lessor::new(1, &[], 0, 0, OPTIONS).recording_early();
     assert_eq!(run(&mut lessor, 0, 2_000), []);
     lessor
 }

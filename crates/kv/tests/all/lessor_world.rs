@@ -7,7 +7,6 @@
 
 use crate::random::Random;
 use crate::support::{apply, put};
-use driftless_kv::internal::recording_early;
 use driftless_kv::lease::{LeaseChanges, LeaseClock, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Response, Store};
 use driftless_machine::StateMachine;
@@ -172,7 +171,7 @@ impl Member {
             assert!(clock_ms >= managed.clock_ms);
             let lessor = Lessor::new(term, &managed.leases, clock_ms, now_ms, self.options);
             // Most lessors record early, so that a run of a minute has many records.
-            let lessor = if term.is_multiple_of(4) { lessor } else { recording_early(lessor) };
+            let lessor = if term.is_multiple_of(4) { lessor } else { lessor.recording_early() };
             self.lessor = Some((lessor, managed.changes));
         }
     }

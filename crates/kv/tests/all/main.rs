@@ -13,6 +13,7 @@ mod concurrent_reads;
 mod current_revision;
 mod deferred_values;
 mod eviction;
+mod given_up_reads;
 mod lease_holders;
 mod lease_outages;
 mod leases;

@@ -3,8 +3,9 @@
 use crate::eviction::{evicting, transfer_all};
 use crate::random::Random;
 use crate::support::{apply, do_compact, do_put, range, snapshot};
-use driftless_kv::internal::{Interrupted, PinnedRange, release_ranges};
-use driftless_kv::{RangeResponse, SortOrder, SortTarget, Store};
+use driftless_kv::{
+    Interrupted, PinnedRange, RangeResponse, SortOrder, SortTarget, Store, release_ranges,
+};
 use driftless_machine::StateMachine;
 
 /// Reads the whole range, and calls `between` after each part and each byte of an omitted value.

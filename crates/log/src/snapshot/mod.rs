@@ -22,7 +22,7 @@ pub(crate) const DIRECTORY: &str = "snapshots";
 /// The snapshots of all groups of a node.
 #[derive(Clone, Debug)]
 pub struct SnapshotStore<D> {
-    pub(crate) disk: D,
+    disk: D,
 }
 
 /// Why a snapshot was not read or written.
@@ -64,6 +64,11 @@ impl From<Damage> for SnapshotError {
 }
 
 impl<D: Disk + Clone> SnapshotStore<D> {
+    /// The snapshots on `disk`, which [`Self::open`] has checked already.
+    pub fn opened(disk: D) -> Self {
+        Self { disk }
+    }
+
     /// Opens the snapshots on `disk`. Incomplete snapshots are kept, so that they can be resumed,
     /// unless the group has a complete snapshot that is at least as new.
     pub fn open(disk: D) -> io::Result<Self> {
@@ -159,10 +164,12 @@ impl<D: Disk + Clone> SnapshotStore<D> {
 
 /// The parts of a snapshot's file name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct FileName {
-    pub(crate) group: GroupId,
+pub struct FileName {
+    /// The group of the snapshot.
+    pub group: GroupId,
     pub(crate) last: Position,
-    pub(crate) is_part: bool,
+    /// Whether the file is incomplete.
+    pub is_part: bool,
 }
 
 impl FileName {
@@ -174,7 +181,7 @@ impl FileName {
     }
 
     /// Parses a name from a directory listing, with or without the directory.
-    pub(crate) fn parse(listed: &str) -> Option<Self> {
+    pub fn parse(listed: &str) -> Option<Self> {
         let name = listed.strip_prefix("snapshots/").unwrap_or(listed);
         let (stem, is_part) = match name.strip_suffix(".part") {
             Some(stem) => (stem, true),

@@ -3,12 +3,10 @@
 use super::basics::{GROUP, create, members, open, record};
 use crate::error::is_full;
 use crate::group::COPY;
-use crate::internal::{Notes, SharedLog, write_cluster};
 use crate::memory::MemoryDisk;
-use crate::{AppendError, Disk, KnownCluster, Log, Record, SnapshotMeta};
+use crate::{AppendError, Disk, KnownCluster, Log, Notes, Record, SharedLog, SnapshotMeta};
 use bytes::Bytes;
-use driftless_codec::internal::successor_address;
-use driftless_codec::{BootstrapId, Entry, EntryKind, Founders, PeerAddress};
+use driftless_codec::{BootstrapId, Entry, EntryKind, Founders, PeerAddress, successor_address};
 use driftless_raft::{GroupId, Index, NodeId, Position};
 use std::collections::BTreeMap;
 
@@ -186,11 +184,11 @@ fn a_recovery_learns_that_its_bootstrap_id_did_not_fit() {
     log.append(&[bootstrap_record(former)]).unwrap();
 
     disk.limit_bytes(Some(disk.used_bytes()));
-    assert!(is_full(&write_cluster(&mut log, known_by(recovered)).unwrap_err()));
+    assert!(is_full(&log.write_cluster(known_by(recovered)).unwrap_err()));
     disk.limit_bytes(None);
     assert_eq!(open(&disk.fork()).identity.cluster.founding, former);
 
-    write_cluster(&mut log, known_by(recovered)).unwrap();
+    log.write_cluster(known_by(recovered)).unwrap();
     drop(log);
     disk.crash(1);
     assert_eq!(open(&disk).identity.cluster.founding, recovered);

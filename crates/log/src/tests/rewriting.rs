@@ -2,9 +2,10 @@
 
 use super::basics::{GROUP, create, entry, identity, members, open, options, record};
 use super::model::{GROUPS, Model, ModelGroup, Step, random_step, read_all};
-use crate::internal::{Copier, Notes, SharedLog, replay_notes};
 use crate::memory::{MemoryDisk, SplitMix64};
-use crate::{AppendError, Log, Options, Record, SnapshotMeta};
+use crate::{
+    AppendError, Copier, Log, Notes, Options, Record, SharedLog, SnapshotMeta, replay_notes,
+};
 use driftless_raft::{GroupId, Index, Position};
 
 /// Does one step towards a log without its oldest segment.

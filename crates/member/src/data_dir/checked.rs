@@ -53,7 +53,7 @@ fn with_checksum(fields: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use driftless_takeover::internal::Promise;
+    use driftless_takeover::Promise;
 
     #[test]
     fn a_flipped_bit_is_never_read_as_another_value_and_a_record_without_a_checksum_opens() {

@@ -14,7 +14,7 @@ use super::fence::{FENCED_DATABASE, FENCED_LOG, KEPT, PROMISE, TAKEOVER};
 use super::inventory::is_file_of_etcd_log;
 use super::{DataDir, DataDirError, ETCD_LOG, GUARD, GUARD_TEXT, Inventory, MEMBER, Stage};
 use driftless::OpenError;
-use driftless_takeover::internal::Position;
+use driftless_takeover::Position;
 use rustix::fs::{Access, FlockOperation, access, flock};
 use std::fs;
 use std::io;
@@ -285,7 +285,7 @@ mod tests {
         let directory = etcd(home.path());
         directory.fence().unwrap();
         let (first, (origin, history)) = (Position { term: 3, index: 9 }, Default::default());
-        let cluster = driftless_takeover::internal::Successor { id: 7, first, origin, history };
+        let cluster = driftless_takeover::Successor { id: 7, first, origin, history };
         let entry =
             super::super::ClusterEntry { cluster, etcd_members: vec![1], cluster_version: None };
         directory.enter_cluster(entry, None).unwrap();

@@ -8,7 +8,7 @@ use super::simulated::{Fault, Image, boot, crash_images, durably, with_fault};
 use super::{DataDir, ETCD_LOG, EtcdDir, FILES, GUARD, HandBack, Resumed, disk};
 use driftless::{NodeId, restore_member};
 use driftless_kv::Store;
-use driftless_takeover::internal::{Position, Promise};
+use driftless_takeover::{Position, Promise};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::{fs, io};

@@ -1,7 +1,7 @@
 //! Reads whether [etcd's data directory](super::etcd) is fenced, and what the member has promised since.
 
 use super::{DataDir, GUARD, checked};
-use driftless_takeover::internal::Promise;
+use driftless_takeover::Promise;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::path::{Path, PathBuf};

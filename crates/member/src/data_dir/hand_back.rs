@@ -12,7 +12,7 @@ use super::disk::{self, create_directory, create_file, exchange, naming, remove,
 use super::{
     DataDir, DataDirError, ETCD_LOG, EtcdDir, GUARD, GUARD_TEXT, Inventory, MEMBER, Refusal,
 };
-use driftless_takeover::internal::Position;
+use driftless_takeover::Position;
 use rustix::fs::{FlockOperation, Mode, OFlags, flock, open};
 use std::fs::{self, File};
 use std::io;

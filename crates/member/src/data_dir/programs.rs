@@ -9,7 +9,7 @@ use super::{DataDir, DataDirError, ETCD_LOG, EtcdDir, FILES, GUARD, HandBack, In
 use super::{Outcome, Refusal, Replacement, ResumeError, Resumed, disk};
 use driftless::{NodeId, RealDisk, restore_member};
 use driftless_kv::Store;
-use driftless_takeover::internal::{Position, Promise};
+use driftless_takeover::{Position, Promise};
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{fs, io};

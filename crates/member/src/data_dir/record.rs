@@ -3,7 +3,7 @@
 use super::disk::{remove, sync};
 use super::{DataDir, MEMBER, checked};
 use driftless::internal::write_durably;
-use driftless_takeover::internal::{History, Position, Successor};
+use driftless_takeover::{History, Position, Successor};
 use serde::{Deserialize, Serialize};
 use std::os::unix::fs::{MetadataExt as _, lchown};
 use std::{fs, io};

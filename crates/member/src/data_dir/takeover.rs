@@ -8,9 +8,7 @@ use driftless::raft::{self, GroupId, HardState, Index, Membership, Term};
 use driftless::{NodeId, OpenError, RealDisk, RestoreMemberError, Restoring, owner_of};
 use driftless_node::codec::{BootstrapId, Entries};
 use driftless_node::log::{Identity, KnownCluster, Log, Opened, Options, Record, Recovered};
-use driftless_takeover::internal::{
-    EtcdLog, Files, KeptLog, NodeLog, Position, Promise, Successor,
-};
+use driftless_takeover::{EtcdLog, Files, KeptLog, NodeLog, Position, Promise, Successor};
 use std::io;
 use std::path::Path;
 

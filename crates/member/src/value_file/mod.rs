@@ -10,7 +10,6 @@ mod system;
 mod tests;
 
 use driftless::machine::StateMachine;
-use driftless_kv::internal::is_evacuating;
 use driftless_kv::{Reader, Store, StoredValues, ValueStorage};
 use extent::Extent;
 use free_space::FreeSpace;
@@ -139,7 +138,7 @@ impl ValueFile {
             }
             if self.has_failed.load(Relaxed) {
                 // Every write of a client requests another attempt. A compaction frees space.
-                let frees_space = is_evacuating(reader);
+                let frees_space = reader.is_evacuating();
                 thread::sleep(if frees_space { EVACUATION_INTERVAL } else { IDLE_INTERVAL });
             } else {
                 let is_idle = self.dirty.lock().is_empty() && self.load_requested.lock().is_none();

@@ -8,9 +8,10 @@
 
 use crate::apply::tally::{ComparisonEntry, Tally};
 use bytes::{BufMut, BytesMut};
-use driftless_codec::internal::is_successor_address;
 use driftless_codec::wire::{DecodeError, Reader, put_bytes, put_membership};
-use driftless_codec::{BootstrapId, Founders, PeerAddress, Version, Versions};
+use driftless_codec::{
+    BootstrapId, Founders, PeerAddress, Version, Versions, is_successor_address,
+};
 use driftless_raft::{Change, Index, Membership, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 

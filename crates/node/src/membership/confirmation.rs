@@ -4,7 +4,6 @@
 //! one member and remove another within that time, and the cluster could never commit this change.
 
 use crate::retry::RETRY_AFTER_US;
-use driftless_raft::internal::{answered_round, round};
 use driftless_raft::{Change, NodeSet, Raft, Round, Term, Time};
 
 /// The leader forgets a request that is not repeated for an election timeout and this time.
@@ -38,10 +37,9 @@ impl Confirmation {
             it.term == leader.term() && now.since(it.last_at) < timeout_us + REPEATED_WITHIN_US
         });
         let earlier = self.requests.extract_if(.., |it| it.voters == target.voters).next();
-        let round = earlier.map_or(round(leader), |request| request.round);
+        let round = earlier.map_or(leader.round(), |request| request.round);
         let has_quorum_after = |round: Round| {
-            target
-                .is_quorum(|id| id == leader.id() || answered_round(leader, id, now) > Some(round))
+            target.is_quorum(|id| id == leader.id() || leader.answered_round(id, now) > Some(round))
         };
         let must_wait = has_quorum_after(Round(0)) && !has_quorum_after(round);
         if must_wait {

@@ -4,8 +4,7 @@
 //! them, or fail to. So a move also runs the [rounds](LearnerRounds) on the entries that the leader has applied, and
 //! asks until the member has applied them too.
 
-use driftless_raft::internal::LearnerRounds;
-use driftless_raft::{Index, NodeId, Raft, Term, Time};
+use driftless_raft::{Index, LearnerRounds, NodeId, Raft, Term, Time};
 use std::collections::BTreeMap;
 
 /// The members that the leader has asked.

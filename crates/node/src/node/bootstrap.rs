@@ -9,12 +9,12 @@ use bytes::Bytes;
 use driftless_codec::{EntryKind, PeerAddress, PeerFrame};
 use driftless_raft::{Message, Moment, NodeId, Position, Role};
 
-/// The identity of the cluster of `node`. [`Action::MembersChanged`] announces each change.
-pub fn lineage(node: &Node) -> Lineage {
-    node.peers.lineage(MembershipView::of(&node.raft, node.applier.members(), &node.options))
-}
-
 impl Node {
+    /// The identity of the cluster of this member. [`Action::MembersChanged`] announces each change.
+    pub fn lineage(&self) -> Lineage {
+        self.peers.lineage(MembershipView::of(&self.raft, self.applier.members(), &self.options))
+    }
+
     /// Whether this member, whose log is empty, handles a frame that could decide to which cluster it belongs.
     pub(super) fn admits_while_empty(
         &mut self,

@@ -8,16 +8,12 @@ use driftless_codec::{EntryKind, Version};
 use driftless_machine::StateMachine;
 use driftless_raft::{Index, Moment, NodeId, Role, Time};
 
-/// Calls [`Node::compare_states`] with the interval in the options of `node`.
-pub fn enable_comparisons(node: &mut Node, machine: &mut impl StateMachine) {
-    node.compare_states(machine, node.options.compare_every_us);
-}
-
 impl Node {
     /// Lets this member take part in comparisons, if its state machine offers them. It asks for one
-    /// at its start, and `interval_us` after each. To be called before the first event. Afterwards,
+    /// at its start, and `compare_every_us` after each. To be called before the first event. Afterwards,
     /// call [`Node::freeze_for_comparison`] after each [`Node::flush`].
-    pub fn compare_states(&mut self, machine: &mut impl StateMachine, interval_us: u64) {
+    pub fn enable_comparisons(&mut self, machine: &mut impl StateMachine) {
+        let interval_us = self.options.compare_every_us;
         self.comparer.set_interval(machine.state_to_compare().map(|_| interval_us));
     }
 

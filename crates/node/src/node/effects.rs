@@ -11,11 +11,10 @@ use crate::storage::cache::cost;
 use driftless_codec::frame::AppendHead;
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::SnapshotMeta;
-use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::progress::Flow;
 use driftless_raft::{
-    Effect, Index, Input, Membership, Message, Moment, NodeId, Position, ReadId, ReadRefusal,
-    SnapshotOutcome, Term, Time, TransferOutcome,
+    DriverInput, Effect, Index, Input, Membership, Message, Moment, NodeId, Position, ReadId,
+    ReadRefusal, SnapshotOutcome, Term, Time, TransferOutcome, inform,
 };
 
 impl Node {

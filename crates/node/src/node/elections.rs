@@ -3,7 +3,6 @@
 
 use crate::node::Node;
 use crate::port::{Election, ElectionReason, HandOver};
-use driftless_raft::internal::is_quiesced_follower;
 use driftless_raft::{Input, Message, NodeId, Note, Term, Time};
 use std::collections::VecDeque;
 
@@ -73,7 +72,7 @@ impl Node {
         {
             self.elections.pause = Some((now, since_step));
         }
-        if std::mem::replace(&mut self.elections.is_quiesced, is_quiesced_follower(&self.raft)) {
+        if std::mem::replace(&mut self.elections.is_quiesced, self.raft.is_quiesced_follower()) {
             self.elections.expects_leader_since = now;
         }
         for note in notes {

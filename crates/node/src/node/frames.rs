@@ -9,10 +9,8 @@ use crate::port::{Action, FrameFault, LinkId, SnapshotChunk, StopReason};
 use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
-use driftless_codec::internal::{Fitness, PeerMessage};
-use driftless_codec::{Entry, EntryKind, PeerAddress, PeerFrame};
+use driftless_codec::{Entry, EntryKind, Fitness, PeerAddress, PeerFrame, PeerMessage};
 use driftless_log::SnapshotMeta;
-use driftless_raft::internal::contradicts_committed;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Term, Zone};
 
 impl Node {
@@ -197,7 +195,7 @@ impl Node {
             // repeats the request with its next heartbeat.
             return;
         }
-        if contradicts_committed(&self.raft, &message) {
+        if self.raft.contradicts_committed(&message) {
             actions.push(Action::Stop(StopReason::LeaderLacksCommitted { leader: from }));
             return;
         }

@@ -3,8 +3,7 @@
 use crate::node::Node;
 use crate::port::{Action, Report};
 use crate::storage::log_space::{FreesSpace, FullDisks, entry_bytes};
-use driftless_codec::Entry;
-use driftless_codec::internal::PeerMessage;
+use driftless_codec::{Entry, PeerMessage};
 use driftless_log::Room;
 use driftless_raft::{Index, Message, Moment, NodeId, Role, Time};
 

@@ -33,9 +33,7 @@ impl Node {
     ///
     /// Also refuses former members before their removal is applied again after a restart. After a
     /// recovery from one survivor, they may have a leader whose entries would replace that removal.
-    /// To be called before the first event.
-    #[doc(hidden)]
-    pub fn close_cluster(&mut self) {
+    pub(super) fn close_cluster(&mut self) {
         let (log_terms, commit_index) = (self.raft.log_terms(), self.raft.commit_index());
         let committed = log_terms.membership_at(commit_index);
         let indexes = log_terms.base().index.0..commit_index.0;

@@ -8,9 +8,9 @@ use crate::node::Node;
 use crate::port::{Action, Answer, Report, RequestError, RequestToken};
 use crate::requests::refuse;
 use driftless_codec::{EntryKind, PeerFrame};
-use driftless_raft::internal::{DriverInput, answered_round, inform, woke_at};
 use driftless_raft::{
-    Change, ChangeRefusal, Index, Input, Moment, NodeId, Role, Time, TransferRefusal,
+    Change, ChangeRefusal, DriverInput, Index, Input, Moment, NodeId, Role, Time, TransferRefusal,
+    inform,
 };
 use std::collections::BTreeMap;
 
@@ -26,17 +26,17 @@ pub enum Readmission {
     CatchesUp,
 }
 
-/// The members with a new disk that do not have their previous role yet, as far as `node` knows.
-pub fn readmissions(node: &Node) -> BTreeMap<NodeId, Readmission> {
-    let in_force = node.raft.membership();
-    let mut stages = BTreeMap::new();
-    stages.extend(in_force.returning.iter().map(|id| (*id, Readmission::CatchesUp)));
-    let waiting = node.peers.identities.waiting(in_force);
-    stages.extend(waiting.map(|(id, incarnation)| (id, Readmission::Waits { incarnation })));
-    stages
-}
-
 impl Node {
+    /// The members with a new disk that do not have their previous role yet, as far as this member knows.
+    pub fn readmissions(&self) -> BTreeMap<NodeId, Readmission> {
+        let in_force = self.raft.membership();
+        let mut stages = BTreeMap::new();
+        stages.extend(in_force.returning.iter().map(|id| (*id, Readmission::CatchesUp)));
+        let waiting = self.peers.identities.waiting(in_force);
+        stages.extend(waiting.map(|(id, incarnation)| (id, Readmission::Waits { incarnation })));
+        stages
+    }
+
     /// Advances every pending change as far as possible now.
     pub(super) fn advance_changes(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let Some(requests) = self.changes.take_due() else { return };
@@ -197,7 +197,7 @@ impl Node {
         }
         self.end_quiescence(moment, actions);
         let connected_at = self.peers.reached().get(&to).copied();
-        let asked_since = connected_at.max(woke_at(&self.raft)).unwrap_or_default();
+        let asked_since = connected_at.max(self.raft.woke_at()).unwrap_or_default();
         let timeout_us = self.options.raft.election_timeout_us;
         let transfer = self.changes.transfers.request(token, to, deadline, asked_since, timeout_us);
         self.changes.mark_due();
@@ -214,7 +214,7 @@ impl Node {
         // The target would refuse all writes until it has handed the leadership back.
         let space = &self.storage.space;
         let heard_at = self.raft.followers().find(|(id, _)| *id == to).map(|(_, it)| it.heard_at());
-        let has_answered = answered_round(&self.raft, to, moment.now).is_some();
+        let has_answered = self.raft.answered_round(to, moment.now).is_some();
         // Late answers do not advance `heard_at`.
         let earliest = Time(moment.now.0.saturating_sub(self.options.raft.election_timeout_us));
         let is_full =

@@ -39,7 +39,7 @@ use crate::node::steps::Steps;
 use crate::peers::Peers;
 use crate::peers::dialling::MembershipView;
 use crate::port::{
-    Action, Answer, Event, MemberOptions, Members, RequestError, Status, StopReason, VersionStatus,
+    Action, Answer, Event, Members, NodeOptions, RequestError, Status, StopReason, VersionStatus,
 };
 use crate::replication::Replication;
 use crate::requests::{Requests, refuse, refuse_all};
@@ -55,7 +55,7 @@ use std::collections::BTreeMap;
 /// Runs one member of one group. It is deterministic: its state depends only on the events.
 #[derive(Debug)]
 pub struct Node {
-    options: MemberOptions,
+    options: NodeOptions,
     raft: Raft,
     steps: Steps,
     lifecycle: Lifecycle,
@@ -76,12 +76,6 @@ pub struct Node {
 }
 
 impl Node {
-    /// Sets addresses at which any peer may be found if this member has moved. The handshake shows
-    /// which one answers. To be called before the first event.
-    pub fn set_unassigned_addresses(&mut self, addresses: &[String]) {
-        self.peers.set_unassigned_addresses(addresses);
-    }
-
     /// Handles one event. Adds actions to `actions`, to be executed in order.
     pub fn handle(&mut self, moment: Moment, event: Event, actions: &mut Vec<Action>) {
         if self.lifecycle.has_stopped() {

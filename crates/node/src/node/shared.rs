@@ -6,101 +6,11 @@ use crate::node::leadership::successors::{Preference, Priority};
 use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, Report, StopReason};
 use crate::storage::commit_records::CommitRecords;
-use driftless_codec::internal::{ApplyProbe, PeerMessage};
-use driftless_raft::internal::{DriverInput, inform};
-use driftless_raft::{Index, Input, Membership, Moment, NodeId, Promotion, Time, Zone};
+use driftless_codec::{ApplyProbe, PeerMessage};
+use driftless_raft::{
+    DriverInput, Index, Input, Membership, Moment, NodeId, Promotion, Time, Zone, inform,
+};
 use std::collections::BTreeSet;
-
-/// The operations that a host of many groups needs.
-pub trait SharedNode {
-    /// Makes an idle group cost nothing: it quiesces while members are down, and compares its states
-    /// only after commands. To be called before the first event.
-    fn begin_sharing(&mut self);
-
-    /// Sets the order of the voters that have the same election rank.
-    fn set_preference(&mut self, preference: Preference);
-
-    /// How much the voter `id` is wanted as the leader, if it is fit.
-    fn priority_of(&self, id: NodeId) -> Priority;
-
-    /// Whether a handshake of this node waits for the disk.
-    fn has_waiting_handshake(&self) -> bool;
-
-    /// Sets whether the connection to another host waits for the disk.
-    fn set_waiting_handshake_of_host(&mut self, is_waiting: bool);
-
-    /// The process was paused since the last event of this node.
-    fn host_was_paused(&mut self);
-    /// Exchanges the memory for the steps of the algorithm.
-    fn swap_buffers(&mut self, buffers: &mut StepBuffers);
-    /// Drops the applied entries from memory, unless this member leads and a follower lacks them.
-    fn evict_replicated(&mut self);
-
-    /// The state machine has applied commands.
-    fn commands_applied(&mut self, moment: Moment);
-
-    /// Makes the node apply only the entries that it would apply again after a restart, even without a leader. To be
-    /// called before the first flush.
-    fn record_commits(&mut self);
-
-    /// Writes the commit index if the log has an older one. Otherwise only the next entries would carry it.
-    fn write_commit_index(&mut self, moment: Moment, actions: &mut Vec<Action>);
-
-    /// Whether the log or the state of this member needs a repair from its peers.
-    fn is_damaged(&self) -> bool;
-
-    /// Whether this member has a new disk, and its log has not re-admitted it yet.
-    fn awaits_readmission(&self) -> bool;
-
-    /// Sets how much of the log's claimed space no group has used yet.
-    fn set_unused_space(&mut self, bytes: u64);
-
-    /// The memory in use.
-    fn memory(&self) -> Memory;
-
-    /// Sets the limits of the memory, and evicts entries from the cache accordingly.
-    fn limit_memory(&mut self, limit: Memory);
-
-    /// The peer at the other end of `link`, once the handshake is complete.
-    fn peer_on(&self, link: LinkId) -> Option<NodeId>;
-
-    /// The peer for which [`LogJob::Read`](crate::LogJob::Read) with this ID reads, if it is for one.
-    fn receiver_of_read(&self, id: u64) -> Option<NodeId>;
-
-    /// Whether requests wait for their answers.
-    fn has_requests(&self) -> bool;
-
-    /// Whether this member knows a leader, and has applied the log up to its own start.
-    fn is_current(&self) -> bool;
-
-    /// The applied membership, and the members that were removed.
-    fn applied_members(&self) -> (&Membership, &BTreeSet<NodeId>);
-
-    /// Works towards a log without the entries up to `through`. Returns false if no snapshot can
-    /// cover them now.
-    fn release_log(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) -> bool;
-
-    /// As leader: whether `member` applies the entries soon after this member. Each call also asks it, for a later call.
-    fn probe_member(&mut self, now: Time, member: NodeId, actions: &mut Vec<Action>) -> bool;
-
-    /// A move promotes its learners itself, so it suspends [`Promotion::All`].
-    fn set_moving(&mut self, is_moving: bool);
-
-    /// The newest snapshot cannot be read, for this reason. The node saves another one.
-    fn replace_snapshot(&mut self, why: String, actions: &mut Vec<Action>);
-
-    /// The zone of this member, or of a peer that has connected since this member's start.
-    fn zone_of(&self, id: NodeId) -> Option<Zone>;
-
-    /// Whether a peer belongs to a cluster with the same name that was restored or bootstrapped separately.
-    fn has_met_other_bootstrap(&self) -> bool;
-
-    /// Whether the addresses of a quorum of the members belong to one other cluster.
-    fn is_outvoted(&self) -> bool;
-
-    /// Stops the node, and answers all waiting requests.
-    fn stop_for(&mut self, reason: Option<StopReason>, actions: &mut Vec<Action>);
-}
 
 /// Memory for entries, in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -135,8 +45,11 @@ impl Node {
     }
 }
 
-impl SharedNode for Node {
-    fn begin_sharing(&mut self) {
+// The operations that a host of many groups needs.
+impl Node {
+    /// Makes an idle group cost nothing: it quiesces while members are down, and compares its states
+    /// only after commands. To be called before the first event.
+    pub fn begin_sharing(&mut self) {
         self.sharing = Sharing::OnHost {
             pending_bytes_max: self.options.pending_bytes_max,
             was_paused: false,
@@ -147,19 +60,24 @@ impl SharedNode for Node {
         inform(&mut self.raft, DriverInput::Connected([].into()));
     }
 
-    fn set_preference(&mut self, preference: Preference) {
+    /// Sets the order of the voters that have the same election rank.
+    pub fn set_preference(&mut self, preference: Preference) {
         self.leadership.preference = Some(preference);
     }
 
-    fn priority_of(&self, id: NodeId) -> Priority {
+    /// How much the voter `id` is wanted as the leader, if it is fit.
+    pub fn priority_of(&self, id: NodeId) -> Priority {
         self.priority(id)
     }
 
-    fn record_commits(&mut self) {
+    /// Makes the node apply only the entries that it would apply again after a restart, even without a leader. To be
+    /// called before the first flush.
+    pub fn record_commits(&mut self) {
         self.storage.commit_records = Some(Box::new(CommitRecords::new(self.raft.commit_index())));
     }
 
-    fn write_commit_index(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    /// Writes the commit index if the log has an older one. Otherwise only the next entries would carry it.
+    pub fn write_commit_index(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let is_outdated = self.storage.written_commit_index < self.raft.commit_index();
         // An only voter elects itself after a restart. The reserve of a full disk is for votes.
         if is_outdated
@@ -173,21 +91,25 @@ impl SharedNode for Node {
         }
     }
 
-    fn is_damaged(&self) -> bool {
+    /// Whether the log or the state of this member needs a repair from its peers.
+    pub fn is_damaged(&self) -> bool {
         !self.storage.repair.is_done() || self.is_corrupt()
     }
 
-    fn awaits_readmission(&self) -> bool {
+    /// Whether this member has a new disk, and its log has not re-admitted it yet.
+    pub fn awaits_readmission(&self) -> bool {
         let disk = self.peers.identity();
         disk.replacement
             && self.raft.membership().readmitted.get(&disk.node_id) != Some(&disk.incarnation)
     }
 
-    fn swap_buffers(&mut self, buffers: &mut StepBuffers) {
+    /// Exchanges the memory for the steps of the algorithm.
+    pub fn swap_buffers(&mut self, buffers: &mut StepBuffers) {
         self.steps.swap_buffers(buffers);
     }
 
-    fn evict_replicated(&mut self) {
+    /// Drops the applied entries from memory, unless this member leads and a follower lacks them.
+    pub fn evict_replicated(&mut self) {
         let cache = &mut self.storage.payloads.cache;
         if cache.applied_bytes() > 0 {
             let own = self.applier.applied().index.min(self.raft.durable_index());
@@ -196,33 +118,40 @@ impl SharedNode for Node {
         }
     }
 
-    fn has_waiting_handshake(&self) -> bool {
+    /// Whether a handshake of this node waits for the disk.
+    pub fn has_waiting_handshake(&self) -> bool {
         self.peers.identities.has_unpersisted()
     }
 
-    fn set_waiting_handshake_of_host(&mut self, is_waiting: bool) {
+    /// Sets whether the connection to another host waits for the disk.
+    pub fn set_waiting_handshake_of_host(&mut self, is_waiting: bool) {
         self.sharing.set_waiting_handshake(is_waiting);
     }
 
-    fn host_was_paused(&mut self) {
+    /// The process was paused since the last event of this node.
+    pub fn host_was_paused(&mut self) {
         self.sharing.note_pause();
     }
 
-    fn commands_applied(&mut self, moment: Moment) {
+    /// The state machine has applied commands.
+    pub fn commands_applied(&mut self, moment: Moment) {
         self.comparer.commands_applied(moment);
     }
 
-    fn set_unused_space(&mut self, bytes: u64) {
+    /// Sets how much of the log's claimed space no group has used yet.
+    pub fn set_unused_space(&mut self, bytes: u64) {
         self.storage.space.set_unused(bytes);
     }
 
-    fn memory(&self) -> Memory {
+    /// The memory in use.
+    pub fn memory(&self) -> Memory {
         let (requests, cache) = (&self.requests, &self.storage.payloads.cache);
         let waiting = requests.proposals.bytes() + requests.forwarded.bytes();
         Memory { pending: waiting + cache.unapplied_bytes(), cached: cache.applied_bytes() }
     }
 
-    fn limit_memory(&mut self, limit: Memory) {
+    /// Sets the limits of the memory, and evicts entries from the cache accordingly.
+    pub fn limit_memory(&mut self, limit: Memory) {
         self.sharing.limit_pending(limit.pending);
         let through = self.applier.applied().index.min(self.raft.durable_index());
         let cache = &mut self.storage.payloads.cache;
@@ -233,28 +162,40 @@ impl SharedNode for Node {
         }
     }
 
-    fn peer_on(&self, link: LinkId) -> Option<NodeId> {
+    /// The peer at the other end of `link`, once the handshake is complete.
+    pub fn peer_on(&self, link: LinkId) -> Option<NodeId> {
         self.peers.sender(link).or_else(|| self.peers.receiver(link))
     }
 
-    fn receiver_of_read(&self, id: u64) -> Option<NodeId> {
+    /// The peer for which [`LogJob::Read`](crate::LogJob::Read) with this ID reads, if it is for one.
+    pub fn receiver_of_read(&self, id: u64) -> Option<NodeId> {
         self.storage.receiver_of(id)
     }
 
-    fn has_requests(&self) -> bool {
+    /// Whether requests wait for their answers.
+    pub fn has_requests(&self) -> bool {
         !self.requests.is_idle() || !self.changes.is_idle()
     }
 
-    fn is_current(&self) -> bool {
+    /// Whether this member knows a leader, and has applied the log up to its own start.
+    pub fn is_current(&self) -> bool {
         let has_session = self.requests.proposals.session().is_some() || self.is_witness();
         has_session && self.raft.leader().is_some()
     }
 
-    fn applied_members(&self) -> (&Membership, &BTreeSet<NodeId>) {
+    /// The applied membership, and the members that were removed.
+    pub fn applied_members(&self) -> (&Membership, &BTreeSet<NodeId>) {
         (self.applier.members().membership(), self.applier.members().removed())
     }
 
-    fn release_log(&mut self, moment: Moment, through: Index, actions: &mut Vec<Action>) -> bool {
+    /// Works towards a log without the entries up to `through`. Returns false if no snapshot can
+    /// cover them now.
+    pub fn release_log(
+        &mut self,
+        moment: Moment,
+        through: Index,
+        actions: &mut Vec<Action>,
+    ) -> bool {
         if self.snapshots.is_saving() || self.snapshots.must_load() {
             return true;
         }
@@ -277,7 +218,8 @@ impl SharedNode for Node {
         can_save
     }
 
-    fn probe_member(&mut self, now: Time, member: NodeId, actions: &mut Vec<Action>) -> bool {
+    /// As leader: whether `member` applies the entries soon after this member. Each call also asks it, for a later call.
+    pub fn probe_member(&mut self, now: Time, member: NodeId, actions: &mut Vec<Action>) -> bool {
         let Some(&connected_at) = self.peers.reached().get(&member) else { return false };
         let trial = self.changes.probation.trial(now, &self.raft, member, connected_at);
         // The batch that has added the member may still be running.
@@ -287,14 +229,16 @@ impl SharedNode for Node {
         trial.rounds.is_close_behind()
     }
 
-    fn set_moving(&mut self, is_moving: bool) {
+    /// A move promotes its learners itself, so it suspends [`Promotion::All`].
+    pub fn set_moving(&mut self, is_moving: bool) {
         if self.options.raft.promotion == Promotion::All {
             let promotion = if is_moving { Promotion::Readmitted } else { Promotion::All };
             inform(&mut self.raft, DriverInput::Promotion(promotion));
         }
     }
 
-    fn replace_snapshot(&mut self, why: String, actions: &mut Vec<Action>) {
+    /// The newest snapshot cannot be read, for this reason. The node saves another one.
+    pub fn replace_snapshot(&mut self, why: String, actions: &mut Vec<Action>) {
         if !self.lifecycle.has_stopped()
             && !self.is_witness()
             && self.snapshots.newest().is_some()
@@ -305,7 +249,8 @@ impl SharedNode for Node {
         }
     }
 
-    fn zone_of(&self, id: NodeId) -> Option<Zone> {
+    /// The zone of this member, or of a peer that has connected since this member's start.
+    pub fn zone_of(&self, id: NodeId) -> Option<Zone> {
         if id == self.raft.id() {
             Some(self.options.raft.zone)
         } else {
@@ -313,15 +258,18 @@ impl SharedNode for Node {
         }
     }
 
-    fn has_met_other_bootstrap(&self) -> bool {
+    /// Whether a peer belongs to a cluster with the same name that was restored or bootstrapped separately.
+    pub fn has_met_other_bootstrap(&self) -> bool {
         self.peers.has_met_other_bootstrap()
     }
 
-    fn is_outvoted(&self) -> bool {
+    /// Whether the addresses of a quorum of the members belong to one other cluster.
+    pub fn is_outvoted(&self) -> bool {
         self.peers.is_outvoted(self.raft.membership())
     }
 
-    fn stop_for(&mut self, reason: Option<StopReason>, actions: &mut Vec<Action>) {
+    /// Stops the node, and answers all waiting requests.
+    pub fn stop_for(&mut self, reason: Option<StopReason>, actions: &mut Vec<Action>) {
         if !self.lifecycle.has_stopped() {
             actions.extend(reason.map(Action::Stop));
             self.stop(actions);

@@ -3,10 +3,15 @@
 use crate::node::Node;
 use crate::port::Action;
 use crate::snapshots::turns::places;
-use driftless_codec::internal::{PeerMessage, SnapshotClaim};
+use driftless_codec::{PeerMessage, SnapshotClaim};
 use driftless_raft::{Index, Time};
 
 impl Node {
+    /// Whether the member is saving a snapshot.
+    pub fn is_saving_snapshot(&self) -> bool {
+        self.snapshots.is_saving()
+    }
+
     /// Whether to begin a snapshot now.
     pub(super) fn may_save_snapshot(&self) -> bool {
         let is_low = self.storage.space.is_low();
@@ -51,9 +56,4 @@ impl Node {
             self.advance_state_machine(actions);
         }
     }
-}
-
-/// Whether the member is saving a snapshot.
-pub fn is_saving_snapshot(node: &Node) -> bool {
-    node.snapshots.is_saving()
 }

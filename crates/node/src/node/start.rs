@@ -13,7 +13,7 @@ use crate::node::lifecycle::Lifecycle;
 use crate::node::sharing::Sharing;
 use crate::node::steps::Steps;
 use crate::peers::Peers;
-use crate::port::{Action, LogJob, MemberOptions, NodeOptions, StartError};
+use crate::port::{Action, LogJob, NodeOptions, StartError};
 use crate::replication::Replication;
 use crate::requests::Requests;
 use crate::snapshots::Snapshots;
@@ -24,9 +24,9 @@ use crate::timekeeper::Timekeeper;
 use driftless_codec::frame::Setup;
 use driftless_log::{Identity, KnownPeer, Recovered};
 use driftless_machine::Durable;
-use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{
-    Config, Index, Input, LogTerms, Moment, NodeId, Position, Promotion, Raft, Restored,
+    Config, DriverInput, Index, Input, LogTerms, Moment, NodeId, Position, Promotion, Raft,
+    Restored, inform,
 };
 use std::collections::BTreeMap;
 
@@ -35,17 +35,6 @@ impl Node {
     /// identities that the log remembers. Call [`Node::flush`] immediately afterwards.
     pub fn new(
         options: NodeOptions,
-        identity: Identity,
-        recovered: Recovered,
-        known_peers: BTreeMap<NodeId, KnownPeer>,
-        machine: &Durable,
-        moment: Moment,
-    ) -> Result<Self, StartError> {
-        Self::with_options(options.into(), identity, recovered, known_peers, machine, moment)
-    }
-
-    pub(crate) fn with_options(
-        options: MemberOptions,
         identity: Identity,
         recovered: Recovered,
         known_peers: BTreeMap<NodeId, KnownPeer>,
@@ -162,7 +151,7 @@ fn read_sidecar(
 }
 
 /// The configuration of the algorithm, with the values that follow from the node's options.
-fn raft_config(options: &MemberOptions) -> Config {
+fn raft_config(options: &NodeOptions) -> Config {
     const RETAINED_FACTOR: u64 = 10;
     const CATCH_UP_ENTRIES_MIN: u64 = 10_000;
 

@@ -11,8 +11,8 @@
 use super::Peers;
 use crate::port::{Action, LinkId};
 use crate::retry::HOUSEKEEPING_US;
+use driftless_codec::PeerMessage;
 use driftless_codec::frame::{DiskId, DiskOrigin};
-use driftless_codec::internal::PeerMessage;
 use driftless_raft::{NodeId, Time};
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 //! membership in force and from the known addresses.
 
 use crate::apply::applied_members::AppliedMembers;
-use crate::port::{Action, MemberOptions};
+use crate::port::{Action, NodeOptions};
 use driftless_codec::ADDRESS_BYTES_MAX;
 use driftless_log::KnownCluster;
 use driftless_raft::{Index, Membership, NodeId, Position, Raft, Term, Time};
@@ -33,7 +33,7 @@ impl<'a> MembershipView<'a> {
     pub(crate) fn of(
         raft: &'a Raft,
         applied_members: &'a AppliedMembers,
-        options: &'a MemberOptions,
+        options: &'a NodeOptions,
     ) -> Self {
         let log_terms = raft.log_terms();
         let at = |index: Index| log_terms.position_at(index).unwrap_or(log_terms.base());

@@ -9,7 +9,7 @@ mod election;
 mod jobs;
 mod leader_request;
 mod members;
-pub(crate) mod options;
+mod options;
 mod report;
 mod settings;
 mod stop_reason;
@@ -21,7 +21,7 @@ pub(crate) use election::{ElectionReason, HandOver, Unfit};
 pub use jobs::{ApplyJob, LogDone, LogJob, ReadFailure, SnapshotChunk, SnapshotDone, SnapshotJob};
 pub use leader_request::{LeaderReply, LeaderRequestRefusal, ReplyTo};
 pub use members::{Member, MemberChange, MemberKind, Members, StartMode};
-pub(crate) use options::MemberOptions;
+pub use options::NodeOptions;
 pub use report::{FrameFault, Report, Status, VersionStatus};
 pub(crate) use settings::MESSAGE_PAYLOAD_MAX;
 pub use settings::{SettingError, StartError, check_log_options};
@@ -31,7 +31,6 @@ pub use waits::{Wait, Waits};
 
 use bytes::Bytes;
 use driftless_raft::NodeId;
-use std::collections::BTreeMap;
 
 /// Identifies a connection. The environment chooses the numbers, and never reuses one within a
 /// process.
@@ -171,61 +170,4 @@ pub enum Action {
     Report(Report),
     /// Stop this node, because it could break a promise otherwise, or has nothing left to do.
     Stop(StopReason),
-}
-
-/// The options of a node.
-#[derive(Clone, Debug)]
-pub struct NodeOptions {
-    /// The settings of the Raft algorithm.
-    pub raft: driftless_raft::Config,
-    /// The known addresses of the members, including this member. Addresses in the log take
-    /// precedence.
-    pub addresses: BTreeMap<NodeId, String>,
-    /// Re-admit a member that returns with a new disk, without an operator's request: first as a
-    /// learner, and as the voter that it was once it has caught up. With this option, the
-    /// operator confirms that the old disk will not be used again.
-    pub readmit_lost_disks: bool,
-    /// This member is a witness, or will become one. Not needed once the log says so.
-    pub witness: bool,
-    /// The largest command, in bytes.
-    pub command_bytes_max: usize,
-    /// The total size of clients' commands that may wait at this node, in bytes.
-    pub pending_bytes_max: usize,
-    /// The size of the cache of entries for followers and the state machine, in bytes.
-    pub cache_bytes_max: usize,
-    /// The size of the batches for the state machine, in bytes. The member sends heartbeats only
-    /// between two batches, so choose a smaller size for a slow state machine.
-    pub apply_bytes_max: u64,
-    /// Take a snapshot after entries of this total size, in bytes, were applied since the last
-    /// snapshot.
-    pub snapshot_every_bytes: u64,
-    /// Take a snapshot after this number of entries was applied since the last snapshot.
-    pub snapshot_every_entries: u64,
-    /// The number of entries that stay in the log after a snapshot, for followers that are
-    /// slightly behind. For followers that answer, up to ten times as many are kept, and at least
-    /// 10,000 (but no more than `raft.catch_up_entries_max`). While the disk has space, the entries that
-    /// are written while a follower receives a snapshot are kept too.
-    pub retained_entries: u64,
-    /// The size of a snapshot chunk, in bytes. Up to 8 MiB of chunks are in flight, to keep the link full.
-    pub snapshot_chunk_bytes: usize,
-}
-
-impl NodeOptions {
-    /// The default options for member `id`.
-    pub fn new(id: NodeId) -> Self {
-        Self {
-            raft: driftless_raft::Config::new(id),
-            addresses: BTreeMap::new(),
-            readmit_lost_disks: false,
-            witness: false,
-            command_bytes_max: 2 << 20,
-            pending_bytes_max: 64 << 20,
-            cache_bytes_max: 64 << 20,
-            apply_bytes_max: 4 << 20,
-            snapshot_every_bytes: 256 << 20,
-            snapshot_every_entries: 1_000_000,
-            retained_entries: 10_000,
-            snapshot_chunk_bytes: 128 << 10,
-        }
-    }
 }

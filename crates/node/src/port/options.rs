@@ -1,71 +1,70 @@
-//! The options that members, hosts and the simulator work with.
-//!
-//! [`NodeOptions`] is released and exhaustive, so it cannot grow. It converts into [`MemberOptions`] where an
-//! application passes it in.
+//! The options of a member, and their defaults.
 
-use super::NodeOptions;
 use driftless_raft::NodeId;
 use std::collections::BTreeMap;
 
-/// All options of a member.
+/// The options of a member. Begin with [`NodeOptions::new`], and assign the fields that you want to change.
 #[derive(Clone, Debug)]
-pub struct MemberOptions {
-    /// See [`NodeOptions::raft`].
+#[non_exhaustive]
+pub struct NodeOptions {
+    /// The settings of the Raft algorithm.
     pub raft: driftless_raft::Config,
-    /// See [`NodeOptions::addresses`].
+    /// The known addresses of the members, including this member. Addresses in the log take
+    /// precedence.
     pub addresses: BTreeMap<NodeId, String>,
-    /// See [`NodeOptions::readmit_lost_disks`].
+    /// Re-admit a member that returns with a new disk, without an operator's request: first as a
+    /// learner, and as the voter that it was once it has caught up. With this option, the
+    /// operator confirms that the old disk will not be used again.
     pub readmit_lost_disks: bool,
-    /// See [`NodeOptions::witness`].
+    /// This member is a witness, or will become one. Not needed once the log says so.
     pub witness: bool,
-    /// See [`NodeOptions::command_bytes_max`].
+    /// The largest command, in bytes.
     pub command_bytes_max: usize,
-    /// See [`NodeOptions::pending_bytes_max`].
+    /// The total size of clients' commands that may wait at this node, in bytes.
     pub pending_bytes_max: usize,
-    /// See [`NodeOptions::cache_bytes_max`].
+    /// The size of the cache of entries for followers and the state machine, in bytes.
     pub cache_bytes_max: usize,
-    /// See [`NodeOptions::apply_bytes_max`].
+    /// The size of the batches for the state machine, in bytes. The member sends heartbeats only
+    /// between two batches, so choose a smaller size for a slow state machine.
     pub apply_bytes_max: u64,
-    /// See [`NodeOptions::snapshot_every_bytes`].
+    /// Take a snapshot after entries of this total size, in bytes, were applied since the last
+    /// snapshot.
     pub snapshot_every_bytes: u64,
-    /// See [`NodeOptions::snapshot_every_entries`].
+    /// Take a snapshot after this number of entries was applied since the last snapshot.
     pub snapshot_every_entries: u64,
-    /// See [`NodeOptions::retained_entries`].
+    /// The number of entries that stay in the log after a snapshot, for followers that are
+    /// slightly behind. For followers that answer, up to ten times as many are kept, and at least
+    /// 10,000 (but no more than `raft.catch_up_entries_max`). While the disk has space, the entries that
+    /// are written while a follower receives a snapshot are kept too.
     pub retained_entries: u64,
-    /// See [`NodeOptions::snapshot_chunk_bytes`].
+    /// The size of a snapshot chunk, in bytes. Up to 8 MiB of chunks are in flight, to keep the link full.
     pub snapshot_chunk_bytes: usize,
     /// The time between two comparisons of the members' states. On a host, it is the least time from a command to
     /// the next comparison of its group.
     pub compare_every_us: u64,
-    /// See [`Node::set_unassigned_addresses`](crate::Node::set_unassigned_addresses).
+    /// Addresses of peers whose IDs are not known. A member with data tries them for every peer, if its own address
+    /// has changed. The handshake shows which peer answers.
     pub unassigned_addresses: Vec<String>,
-    /// Whether only members can add members: see [`Node::close_cluster`](crate::Node::close_cluster).
+    /// Refuse processes that add themselves as members, for an application that checks the permission to add members.
     pub is_cluster_closed: bool,
 }
 
-impl MemberOptions {
-    /// Returns the default options for member `id`.
+impl NodeOptions {
+    /// The default options for member `id`.
     pub fn new(id: NodeId) -> Self {
-        NodeOptions::new(id).into()
-    }
-}
-
-/// The options that the released type lacks get their defaults.
-impl From<NodeOptions> for MemberOptions {
-    fn from(released: NodeOptions) -> Self {
         Self {
-            raft: released.raft,
-            addresses: released.addresses,
-            readmit_lost_disks: released.readmit_lost_disks,
-            witness: released.witness,
-            command_bytes_max: released.command_bytes_max,
-            pending_bytes_max: released.pending_bytes_max,
-            cache_bytes_max: released.cache_bytes_max,
-            apply_bytes_max: released.apply_bytes_max,
-            snapshot_every_bytes: released.snapshot_every_bytes,
-            snapshot_every_entries: released.snapshot_every_entries,
-            retained_entries: released.retained_entries,
-            snapshot_chunk_bytes: released.snapshot_chunk_bytes,
+            raft: driftless_raft::Config::new(id),
+            addresses: BTreeMap::new(),
+            readmit_lost_disks: false,
+            witness: false,
+            command_bytes_max: 2 << 20,
+            pending_bytes_max: 64 << 20,
+            cache_bytes_max: 64 << 20,
+            apply_bytes_max: 4 << 20,
+            snapshot_every_bytes: 256 << 20,
+            snapshot_every_entries: 1_000_000,
+            retained_entries: 10_000,
+            snapshot_chunk_bytes: 128 << 10,
             compare_every_us: 300_000_000,
             unassigned_addresses: Vec::new(),
             is_cluster_closed: false,

@@ -1,7 +1,7 @@
 //! Checks of the settings. With an invalid value, a cluster would make no progress. So the node
 //! refuses to start, and names the setting.
 
-use super::{MemberOptions, NodeOptions};
+use super::NodeOptions;
 use crate::envelope::ENVELOPE_BYTES;
 
 use driftless_codec::ADDRESS_BYTES_MAX;
@@ -102,14 +102,7 @@ impl NodeOptions {
     /// A node calls this when it starts. Call it earlier to find errors before anything is
     /// written.
     pub fn check(&self) -> Result<(), StartError> {
-        MemberOptions::from(self.clone()).check()
-    }
-}
-
-impl MemberOptions {
-    /// Checks these settings, and names the first invalid one.
-    pub fn check(&self) -> Result<(), StartError> {
-        let command_bytes_limit = NodeOptions::COMMAND_BYTES_LIMIT as u64;
+        let command_bytes_limit = Self::COMMAND_BYTES_LIMIT as u64;
         let sizes = [
             ("command_bytes_max", self.command_bytes_max as u64, command_bytes_limit),
             ("snapshot_chunk_bytes", self.snapshot_chunk_bytes as u64, MESSAGE_PAYLOAD_MAX),

@@ -7,7 +7,7 @@ mod leader_requests;
 pub(crate) mod proposals;
 pub(crate) mod reads;
 
-use crate::port::{Action, Answer, MemberOptions, RequestError, RequestToken};
+use crate::port::{Action, Answer, NodeOptions, RequestError, RequestToken};
 use crate::requests::forwarded::Forwarded;
 use crate::requests::leader_replies::LeaderReplies;
 use crate::requests::leader_requests::LeaderRequests;
@@ -30,7 +30,7 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    pub(crate) fn new(options: &MemberOptions, random: u64) -> Self {
+    pub(crate) fn new(options: &NodeOptions, random: u64) -> Self {
         let bytes_max = options.pending_bytes_max;
         let read_retry_us = options.raft.election_timeout_us.max(READ_RETRY_US_MIN);
         Self {

@@ -4,7 +4,7 @@ pub(crate) mod snapshot_port;
 pub(crate) mod turns;
 mod window;
 
-use crate::port::{MemberOptions, SnapshotChunk};
+use crate::port::{NodeOptions, SnapshotChunk};
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, NodeId, Position, Term, Time};
 use std::collections::{BTreeMap, VecDeque};
@@ -239,7 +239,7 @@ impl Snapshots {
     }
 
     /// Whether to take a snapshot, at once or in this member's turn.
-    pub(crate) fn due(&self, options: &MemberOptions, low_space: bool) -> bool {
+    pub(crate) fn due(&self, options: &NodeOptions, low_space: bool) -> bool {
         // Wait longer during a transfer, which reads the current snapshot. A new one would delay
         // the transfer, or make it start again.
         let intervals = if self.sending.is_empty() { 1 } else { POSTPONED_MAX };
@@ -248,7 +248,7 @@ impl Snapshots {
     }
 
     /// Whether a snapshot that is due can wait for this member's turn.
-    pub(crate) fn can_wait(&self, options: &MemberOptions, low_space: bool) -> bool {
+    pub(crate) fn can_wait(&self, options: &NodeOptions, low_space: bool) -> bool {
         let is_overdue = self.are_intervals_over(options, POSTPONED_MAX, 1)
             && self.is_in_proportion(POSTPONED_MAX);
         !is_overdue && !self.is_needed(low_space)
@@ -276,13 +276,13 @@ impl Snapshots {
     }
 
     /// Whether a witness should compact its log now, which costs a record.
-    pub(crate) fn due_as_witness(&self, options: &MemberOptions, low_space: bool) -> bool {
+    pub(crate) fn due_as_witness(&self, options: &NodeOptions, low_space: bool) -> bool {
         self.are_intervals_over(options, 1, if low_space { LOW_SPACE_FACTOR } else { 1 })
     }
 
     /// Whether enough entries were applied since the last snapshot: the configured number or
     /// size, multiplied by `intervals` and divided by `part`.
-    fn are_intervals_over(&self, options: &MemberOptions, intervals: u64, part: u64) -> bool {
+    fn are_intervals_over(&self, options: &NodeOptions, intervals: u64, part: u64) -> bool {
         let is_reached =
             |since: u64, every: u64| since.saturating_mul(part) >= every.saturating_mul(intervals);
         is_reached(self.bytes_since, options.snapshot_every_bytes)
@@ -322,7 +322,7 @@ impl Snapshots {
 
     /// Saving a snapshot failed. The entries that it would have covered still count, so the next
     /// one is due right after the pause.
-    pub(crate) fn failed(&mut self, now: Time, options: &MemberOptions, is_low: bool) {
+    pub(crate) fn failed(&mut self, now: Time, options: &NodeOptions, is_low: bool) {
         self.saving = false;
         self.wanted = false;
         let doubled_max = if is_low { DOUBLED_WHILE_LOW } else { 6 };

@@ -5,7 +5,7 @@
 //! remains without it and without the voters that are ahead of it. No leader is needed, and a member
 //! that is silent delays no other. Only latency depends on this: the snapshots may overlap.
 
-use driftless_codec::internal::SnapshotClaim;
+use driftless_codec::SnapshotClaim;
 use driftless_raft::{Config, NodeId, NodeSet, Time};
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ pub(crate) mod payloads;
 pub(crate) mod recovery;
 pub(crate) mod stall_detector;
 
-use crate::port::{Action, LogJob, MemberOptions};
+use crate::port::{Action, LogJob, NodeOptions};
 use crate::replication::Permission;
 use crate::storage::commit_records::CommitRecords;
 use crate::storage::log_repair::LogRepair;
@@ -51,7 +51,7 @@ pub(crate) struct Storage {
 impl Storage {
     pub(crate) fn new(
         group: GroupId,
-        options: &MemberOptions,
+        options: &NodeOptions,
         damaged: Vec<Position>,
         commit_index: Index,
     ) -> Self {

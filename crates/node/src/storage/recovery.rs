@@ -1,9 +1,8 @@
 //! The last resort: recovery from one survivor, which becomes the only member of a cluster that has
 //! lost its quorum for good.
 
-use driftless_codec::internal::successor_address;
 use driftless_codec::membership::encode_membership;
-use driftless_codec::{BootstrapId, Entry, EntryKind, Founders};
+use driftless_codec::{BootstrapId, Entry, EntryKind, Founders, successor_address};
 use driftless_log::{Identity, KnownCluster, Record, Recovered as Found};
 use driftless_raft::{HardState, Index, Membership, NodeId, Position, Term};
 use std::collections::BTreeSet;

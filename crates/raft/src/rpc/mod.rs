@@ -4,6 +4,7 @@
 mod append_entries;
 mod delegate_snapshot;
 mod install_snapshot;
+mod lost_entries;
 mod pre_vote;
 mod request_vote;
 

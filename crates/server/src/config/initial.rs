@@ -33,8 +33,6 @@ pub struct InitialOptions {
     unsupported: Option<(&'static str, &'static str)>,
     /// The configuration file, if the options are from one.
     file: Option<String>,
-    /// The initial cluster, if a program specified it instead of the options.
-    checked: Option<Bootstrap>,
 }
 
 /// `--discovery-srv` and `--discovery-srv-name`.
@@ -76,16 +74,12 @@ impl InitialOptions {
             default_peer_url,
             unsupported,
             file: file.map(str::to_owned),
-            checked: None,
         }
     }
 
     /// Checks the options of the member with this name, and returns its initial cluster.
     pub fn bootstrap(&self, name: &str) -> Result<Bootstrap, ConfigError> {
-        match &self.checked {
-            Some(checked) => Ok(checked.clone()),
-            None => self.check(name).map_err(|error| error.in_file(self.file.as_deref())),
-        }
+        self.check(name).map_err(|error| error.in_file(self.file.as_deref()))
     }
 
     /// The URLs by which this member recognises itself in the results of a discovery.

@@ -6,8 +6,9 @@ use crate::backend::Backend;
 use crate::metrics::{Label, Load, OutOfSpace};
 use driftless::{DialFailure, NodeId, PeerContact, PeerMetrics, Role};
 use driftless_api::escape::readable;
-use driftless_diagnosis::internal::not_compared;
-use driftless_diagnosis::{Certificate, Contact, Disk, Facts, Link, Log, Requests, Share, Store};
+use driftless_diagnosis::{
+    Certificate, Contact, Disk, Facts, Link, Log, Requests, Share, Store, not_compared,
+};
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};

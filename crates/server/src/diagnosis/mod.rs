@@ -14,8 +14,9 @@ use crate::backend::Backend;
 use crate::config::TlsOptionNames;
 use crate::service::LocalMember;
 use driftless_api as pb;
-use driftless_diagnosis::internal::{Program, StatusPage, judge_with};
-use driftless_diagnosis::{Election, Facts, Member, StatusReport, WINDOW_S};
+use driftless_diagnosis::{
+    Election, Facts, Member, Program, StatusPage, StatusReport, WINDOW_S, judge_with,
+};
 use driftless_tls::Tls;
 use exchange::Others;
 use history::History;

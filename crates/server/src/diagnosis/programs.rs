@@ -4,7 +4,7 @@ use super::{Diagnosis, SECOND};
 use crate::backend::Backend;
 use crate::takeover::{Peer, probe};
 use driftless::{NodeId, PeerContact};
-use driftless_diagnosis::internal::{Program, Programs};
+use driftless_diagnosis::{Program, Programs};
 use driftless_tls::Tls;
 use tokio::task::JoinSet;
 use tokio::time::sleep;

@@ -31,12 +31,14 @@ pub(super) fn start_node(
 ) -> Result<Running<Store>, StartError> {
     let Origin { identity, start_mode, is_witness, addresses, unassigned } = origin;
     let node_id = NodeId(identity.member_id);
-    let options = NodeOptions { witness: is_witness, ..node_options(config, node_id) };
+    let mut options = node_options(config, node_id);
+    options.witness = is_witness;
+    options.unassigned_addresses = unassigned;
+    options.is_cluster_closed = true;
     let mut builder =
         Builder::new(node_id, ClusterId(identity.cluster_id), data_dir.files(), store);
     builder = peer_pages.serve_on(builder.tls(peer_tls.clone()).options(options));
 
-    builder = builder.unassigned_addresses(unassigned);
     for (member, address) in addresses {
         builder = builder.member(member, address);
     }
@@ -47,7 +49,7 @@ pub(super) fn start_node(
     };
 
     builder = without_admin_socket(builder);
-    builder = builder.closed_cluster().compare_every(config.corruption_check.interval);
+    builder = builder.compare_every(config.corruption_check.interval);
     let readmits = config.readmit_lost_disks;
     builder = builder.hints(move |report, status| operator_hint(readmits, report, status));
     let listen: Vec<String> = config.listen_peer_urls.iter().map(Url::to_string).collect();

@@ -11,7 +11,7 @@ use crate::takeover::peers::{Peer, PeerReport, has_http_proxy, probe, report_of}
 use driftless::Tls;
 use driftless_backup::{BackupError, EtcdMember};
 use driftless_member::data_dir::{EtcdDir, Inventory, Stage};
-use driftless_takeover::internal::{self as protocol, Files, Promise, Relation, View};
+use driftless_takeover::{self as protocol, Files, Promise, Relation, View};
 use std::fmt::Write as _;
 
 /// etcd reuses the pages of its database, so a read beside it can fail although nothing is damaged.
@@ -196,7 +196,7 @@ async fn check_paths(
 
 /// A view that knows etcd's log alone.
 fn view_with_history(config: &MemberConfig, directory: &EtcdDir, etcd: &EtcdMember) -> View {
-    let (log, stored) = (driftless_backup::internal::log_summary(etcd), Promise::default());
+    let (log, stored) = (etcd.summary(), Promise::default());
     let files = Files { log, is_fenced: false, stored, node: None, kept: Vec::new() };
     let mut view = first_view(directory, etcd, &files);
     view.extend_history(|history| history.add_log(marks_of_log(config, directory).flatten()));

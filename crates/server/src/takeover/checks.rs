@@ -4,9 +4,9 @@ use crate::config::{ConfigError, MemberConfig};
 use crate::error::{OriginError, ServeError};
 use driftless::{OpenError, StartError};
 use driftless_backup::{BackupError, EtcdMember};
-use driftless_etcd_files::internal::{Digest, digests};
+use driftless_etcd_files::wal::{Digest, digests};
 use driftless_member::data_dir::{EtcdDir, Inventory, Room};
-use driftless_takeover::internal::{Files, History, Mark, View};
+use driftless_takeover::{Files, History, Mark, View};
 use std::io;
 
 /// Fails unless the member's options and folders allow the takeover. Returns a warning about them.

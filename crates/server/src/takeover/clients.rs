@@ -4,7 +4,7 @@ use super::Takeover;
 use super::sockets::Clients;
 use crate::config::Endpoint;
 use driftless_etcd_files::schema::Member;
-use driftless_takeover::internal::Relation;
+use driftless_takeover::Relation;
 use std::time::Duration;
 use tokio::time::Instant;
 

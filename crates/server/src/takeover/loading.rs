@@ -1,6 +1,5 @@
 //! Loads etcd's keys in the background. A member needs them to vote, and to become the donor.
 
-use driftless_backup::internal::load_in_place;
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -29,7 +28,7 @@ impl Loader {
         sleep_until(self.begins_at).await;
         let task = self.task.get_or_insert_with(|| {
             let (files, values) = (Arc::clone(&self.files), self.values.clone());
-            spawn_blocking(move || load_in_place(&files, &values))
+            spawn_blocking(move || files.load_in_place(&values))
         });
         task.await.expect("loading does not panic")
     }

@@ -2,7 +2,7 @@
 
 use super::Takeover;
 use driftless_etcd_files::schema::Member;
-use driftless_takeover::internal::{Relation, Remedy};
+use driftless_takeover::{Relation, Remedy};
 use std::time::Duration;
 use tokio::time::Instant;
 

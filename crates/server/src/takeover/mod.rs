@@ -19,13 +19,10 @@ use crate::edge::ClientPort;
 use crate::error::ServeError;
 use checks::{cannot_open, cannot_write, check_files, check_folders, failed, space_reservation};
 use driftless::Tls;
-use driftless_backup::internal::{log_summary, successor_id};
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_etcd_files::schema::Member;
 use driftless_member::data_dir::{ClusterEntry, EtcdDir, Reserved};
-use driftless_takeover::internal::{
-    self as protocol, Mark, NodeLog, Promise, Remedy, Step, Successor, View,
-};
+use driftless_takeover::{self as protocol, Mark, NodeLog, Promise, Remedy, Step, Successor, View};
 use loading::Loader;
 use messages::Messages;
 use pages::Pages;
@@ -174,7 +171,7 @@ impl<'a> Takeover<'a> {
             check_files(config, &directory, &files)?;
         }
         let mut found =
-            directory.files(log_summary(&files)).map_err(|error| cannot_open(config, error))?;
+            directory.files(files.summary()).map_err(|error| cannot_open(config, error))?;
         if config.force_new_cluster {
             // The member alone is the cluster now, and continues with the better one of its two logs.
             found.stored = Promise { term: found.stored.term, ..Promise::default() };
@@ -392,7 +389,7 @@ impl<'a> Takeover<'a> {
         log::info!("this member has the most up-to-date log of a majority, and creates the state");
         let (mut secret, first_index) = ([0; 32], cluster.first.index);
         getrandom::fill(&mut secret).map_err(|error| ServeError::System(error.into()))?;
-        cluster.id = successor_id(&state, secret).map_err(|error| failed(self.config, error))?;
+        cluster.id = state.successor_id(secret).map_err(|error| failed(self.config, error))?;
         let term = self.enter(cluster.clone()).await?;
         self.view.set_created(cluster);
         self.publish_report();

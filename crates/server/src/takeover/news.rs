@@ -3,7 +3,7 @@
 use super::peers::{self, PeerEvent};
 use super::{MEMBERS_MAX, Takeover};
 use driftless_etcd_files::schema::Member;
-use driftless_takeover::internal as protocol;
+use driftless_takeover as protocol;
 
 impl Takeover<'_> {
     pub(super) fn learn(&mut self, news: PeerEvent) {

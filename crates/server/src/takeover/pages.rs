@@ -1,10 +1,11 @@
 //! The pages with which a member that waits answers probes and `driftless status`.
 
 use super::Takeover;
-use driftless_diagnosis::internal::{Program, Programs, StatusPage, judge_with};
-use driftless_diagnosis::{Contact, Facts, StatusReport};
+use driftless_diagnosis::{
+    Contact, Facts, Program, Programs, StatusPage, StatusReport, judge_with,
+};
 use driftless_etcd_files::schema::Member;
-use driftless_takeover::internal::Peer;
+use driftless_takeover::Peer;
 
 /// The content of the pages.
 #[derive(Default)]

@@ -9,7 +9,7 @@ use crate::plan::Plan;
 use crate::property::{Breach, ensure};
 use crate::stall::Stall;
 use crate::system::System;
-use driftless_host::internal::{GroupRecord, host_of};
+use driftless_host::{GroupRecord, host_of};
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeSet;
 

@@ -9,8 +9,8 @@ use crate::property::{Breach, ensure};
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use crate::system::System;
-use driftless_host::internal::{Slot, host_of};
-use driftless_node::internal::Memory;
+use driftless_host::{Slot, host_of};
+use driftless_node::Memory;
 use driftless_node::raft::{NodeId, Raft, Role};
 
 /// No member may work for this many election timeouts, which is longer than any pause before a retry.

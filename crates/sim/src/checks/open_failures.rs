@@ -5,8 +5,7 @@ use crate::checks::service::works;
 use crate::cluster::Cluster;
 use crate::plan::outage::MemberFault;
 use crate::stall::Stall;
-use driftless_host::internal::host_of;
-use driftless_node::raft::internal::may_vote;
+use driftless_host::host_of;
 use driftless_node::raft::{GroupId, NodeId, Position, Raft};
 
 /// This many terms without a commit show that the members elect leaders, but lose them again.
@@ -96,7 +95,7 @@ pub(crate) fn typed_client_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall
 /// The kind of the failure if the members of `group` with intact data are no quorum.
 pub(crate) fn quorum_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
     let members: Vec<&Raft> = cluster.replicas(group).map(|(_, node)| node.raft()).collect();
-    let lost_disks = members.iter().filter(|member| !may_vote(member)).count();
+    let lost_disks = members.iter().filter(|member| !member.may_vote()).count();
     if lost_disks > 1 && members.iter().any(|member| has_missed_promotion(member, &members)) {
         Stall::MissedPromotion
     } else {
@@ -112,5 +111,5 @@ fn has_missed_promotion(member: &Raft, others: &[&Raft]) -> bool {
         let membership = other.membership();
         membership.is_voter(id) && membership.readmitted.get(&id) == Some(incarnation)
     };
-    !may_vote(member) && others.iter().any(counts_member)
+    !member.may_vote() && others.iter().any(counts_member)
 }

@@ -7,8 +7,7 @@ use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::engine::network::Replica;
 use crate::stall::Stall;
-use driftless_host::internal::host_of;
-use driftless_node::raft::internal::may_vote;
+use driftless_host::host_of;
 use driftless_node::raft::{GroupId, NodeId, Raft};
 
 /// A handshake, an election, a snapshot, a session and a command each take a few rounds. Elections may fail
@@ -48,7 +47,7 @@ pub(crate) fn owing_replicas(
     let mut working: Vec<(Replica, &Raft)> = Vec::new();
     for (replica, node) in cluster.replicas(group) {
         let id = replica.process.member;
-        if works(cluster, id) && Some(id) != except && may_vote(node.raft()) {
+        if works(cluster, id) && Some(id) != except && node.raft().may_vote() {
             working.push((replica, node.raft()));
         }
     }

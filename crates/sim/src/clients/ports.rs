@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::cluster::running::Running;
 use crate::erased::{AnyReader, RemoteApp};
 use crate::stall::Stall;
-use driftless_host::internal::{Directory, host_of};
+use driftless_host::{Directory, host_of};
 
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToProcess};
 use crate::engine::network::{End, Process, Replica};
@@ -18,12 +18,10 @@ use crate::property::Breach;
 use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
-use driftless_node::internal::{Lineage, lineage};
 use driftless_node::raft::{GroupId, NodeId, Time};
-use driftless_node::{Answer, ClientRequest, Members, Node, RequestToken};
-use driftless_typed::CallError;
-use driftless_typed::internal::{
-    Admitted, Budget, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
+use driftless_node::{Answer, ClientRequest, Lineage, Members, Node, RequestToken};
+use driftless_typed::{
+    Admitted, Budget, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
     TICK_INTERVAL, Ticket,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -103,7 +101,7 @@ impl PortMember for Member<'_> {
     }
 
     fn lineage(&self) -> Option<Lineage> {
-        self.directory.is_none().then(|| lineage(self.node))
+        self.directory.is_none().then(|| self.node.lineage())
     }
 
     fn agreed(&self) -> Versions {

@@ -17,8 +17,9 @@ use crate::random::Random;
 use crate::stall::Stall;
 use bytes::Bytes;
 use driftless_node::raft::{GroupId, NodeId, Time};
-use driftless_typed::internal::{Caller, Delivery, Done, Limits, Wish, reply_in, unavailable};
-use driftless_typed::{CallError, RequestId};
+use driftless_typed::{
+    CallError, Caller, Delivery, Done, Limits, RequestId, Wish, reply_in, unavailable,
+};
 use std::collections::BTreeMap;
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ use crate::engine::network::Replica;
 use crate::plan::outage::MemberFault;
 use crate::property::Check;
 use crate::stall::Stall;
-use driftless_host::internal::host_of;
+use driftless_host::host_of;
 use driftless_node::Node;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};

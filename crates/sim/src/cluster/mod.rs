@@ -41,7 +41,7 @@ use crate::plan::distance::Distance;
 use crate::plan::impairment::Impairment;
 use crate::plan::outage::{MemberFault, StepKind};
 use crate::plan::scenario::{HostSettings, Scenario};
-use driftless_host::internal::DIRECTORY;
+use driftless_host::DIRECTORY;
 
 use crate::plan::{Plan, Target};
 use crate::property::Breach;

@@ -5,7 +5,7 @@ use crate::cluster::single::SingleMember;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::ToProcess;
 use crate::engine::network::{ConnectionId, PeerAddress, Process};
-use driftless_host::internal::DIRECTORY;
+use driftless_host::DIRECTORY;
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{LinkId, Node};
 use std::collections::{BTreeMap, VecDeque};

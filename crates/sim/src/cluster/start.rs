@@ -12,10 +12,9 @@ use crate::plan::{Plan, Sabotage, zone};
 use crate::property::{Breach, Property};
 use crate::random::Random;
 use crate::report::Situation;
-use driftless_node::internal::MemberOptions;
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::raft::{Config, LogTerms, Membership, NodeId, Promotion};
-use driftless_node::{StartError, StartMode};
+use driftless_node::{NodeOptions, StartError, StartMode};
 use std::io;
 
 pub(crate) const CLUSTER_ID: u64 = 0x0064_7269_6674;
@@ -126,7 +125,7 @@ impl Cluster<'_> {
         &mut self,
         start: &mut Start,
         opened: &mut Opened<D>,
-    ) -> Result<MemberOptions, StartFailure> {
+    ) -> Result<NodeOptions, StartFailure> {
         let id = start.process.member;
         let Opened { log, identity, groups } = opened;
         let mut options = options(id, &self.plan);
@@ -283,35 +282,34 @@ fn draw_different_leases(raft: &mut Config, random: &mut Random) -> bool {
     true
 }
 
-fn options(id: NodeId, plan: &Plan) -> MemberOptions {
-    MemberOptions {
-        raft: Config {
-            election_timeout_us: plan.election_timeout_us,
-            election_jitter_us: plan.election_timeout_us,
-            heartbeat_interval_us: plan.heartbeat_interval_us,
-            pre_vote: plan.pre_vote,
-            check_quorum: plan.check_quorum,
-            lease_drift_ppm: plan.lease_drift_ppm,
-            quiesce_after_us: plan.quiesce_after_us,
-            zone: zone(id, plan.zones),
-            commit_zones_min: if plan.zones == 1 || plan.sabotage == Some(Sabotage::OneZone) {
-                1
-            } else {
-                2
-            },
-            promotion: if plan.readmits { Promotion::Readmitted } else { Promotion::ByHand },
-            inflight_bytes_max: plan.inflight_bytes_max,
-            inflight_messages_max: plan.inflight_messages_max,
-            message_bytes_max: plan.message_bytes_max,
-            catch_up_entries_max: plan.retained_entries,
-            ..Config::new(id)
+fn options(id: NodeId, plan: &Plan) -> NodeOptions {
+    let mut options = NodeOptions::new(id);
+    options.raft = Config {
+        election_timeout_us: plan.election_timeout_us,
+        election_jitter_us: plan.election_timeout_us,
+        heartbeat_interval_us: plan.heartbeat_interval_us,
+        pre_vote: plan.pre_vote,
+        check_quorum: plan.check_quorum,
+        lease_drift_ppm: plan.lease_drift_ppm,
+        quiesce_after_us: plan.quiesce_after_us,
+        zone: zone(id, plan.zones),
+        commit_zones_min: if plan.zones == 1 || plan.sabotage == Some(Sabotage::OneZone) {
+            1
+        } else {
+            2
         },
-        readmit_lost_disks: plan.readmits,
-        pending_bytes_max: plan.pending_bytes_max,
-        cache_bytes_max: plan.cache_bytes_max,
-        snapshot_every_entries: plan.snapshot_every_entries,
-        retained_entries: plan.retained_entries,
-        snapshot_chunk_bytes: plan.snapshot_chunk_bytes,
-        ..MemberOptions::new(id)
-    }
+        promotion: if plan.readmits { Promotion::Readmitted } else { Promotion::ByHand },
+        inflight_bytes_max: plan.inflight_bytes_max,
+        inflight_messages_max: plan.inflight_messages_max,
+        message_bytes_max: plan.message_bytes_max,
+        catch_up_entries_max: plan.retained_entries,
+        ..Config::new(id)
+    };
+    options.readmit_lost_disks = plan.readmits;
+    options.pending_bytes_max = plan.pending_bytes_max;
+    options.cache_bytes_max = plan.cache_bytes_max;
+    options.snapshot_every_entries = plan.snapshot_every_entries;
+    options.retained_entries = plan.retained_entries;
+    options.snapshot_chunk_bytes = plan.snapshot_chunk_bytes;
+    options
 }

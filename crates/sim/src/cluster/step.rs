@@ -6,9 +6,8 @@ use crate::engine::event::{SimEvent, ToProcess};
 use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, Check, ensure};
 use crate::report::{HostSituation, Situation};
-use driftless_host::internal::host_of;
+use driftless_host::host_of;
 use driftless_node::codec::frame::HelloRefusal;
-use driftless_node::internal::check_invariants;
 use driftless_node::log::Record;
 use driftless_node::raft::{Membership, NodeId, Position, Raft, Role, Term, Ticket};
 use driftless_node::{LogDone, LogJob, Report, StartMode};
@@ -39,7 +38,7 @@ impl Cluster<'_> {
         };
         let elected = self.enforce(check, false)?;
         if let Some(node) = self.node(replica) {
-            check_invariants(node);
+            node.check_invariants();
         }
 
         if std::mem::take(&mut self.checker(replica.group).truncated_memberships) > 0 {

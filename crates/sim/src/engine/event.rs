@@ -3,10 +3,10 @@
 use crate::engine::clock::WorldTime;
 use crate::engine::network::{Call, ConnectionId, End, Process, Replica};
 use bytes::Bytes;
-use driftless_host::internal::{HostEvent, Job, JobDone, JobKind};
+use driftless_host::{HostEvent, Job, JobDone, JobKind};
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{ClientRequest, Event, LinkId, ReplyTo, RequestError, RequestToken};
-use driftless_typed::internal::Ticket;
+use driftless_typed::Ticket;
 
 /// An event in the queue.
 pub(crate) enum SimEvent {

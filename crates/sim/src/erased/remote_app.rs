@@ -6,8 +6,7 @@ use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
 use driftless_node::raft::NodeId;
-use driftless_typed::CallError;
-use driftless_typed::internal::{Admitted, ClientAddress, Cursor, Done, Origin};
+use driftless_typed::{Admitted, CallError, ClientAddress, Cursor, Done, Origin};
 
 /// The operations of a typed state machine that the clients and the ports need.
 pub(crate) trait RemoteApp {

@@ -5,7 +5,7 @@ use crate::engine::clock::WorldTime;
 use crate::invariants::InvariantChecker;
 use crate::invariants::expected_log::ExpectedLog;
 use crate::property::{Breach, Check, ensure};
-use driftless_host::internal::{Slot, host_of};
+use driftless_host::{Slot, host_of};
 use driftless_node::log::{Record, Recovered};
 use driftless_node::raft::{GroupId, HardState, LogTerms, Membership, NodeId, Raft, Ticket};
 use std::collections::{BTreeMap, BTreeSet};

@@ -10,7 +10,7 @@ use crate::plan::outage::MemberFault;
 use crate::property::{Breach, Check};
 use crate::stall::Stall;
 use crate::system::System;
-use driftless_host::internal::host_of;
+use driftless_host::host_of;
 use driftless_node::raft::{Change, GroupId, Index, NodeId};
 use std::collections::{BTreeSet, VecDeque};
 

@@ -25,7 +25,7 @@ use crate::plan::outage::MemberFault;
 use crate::property::{Breach, Check, ensure};
 use crate::stall::Stall;
 use crate::system::System;
-use driftless_host::internal::host_of;
+use driftless_host::host_of;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeSet;
 

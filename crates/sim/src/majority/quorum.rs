@@ -4,8 +4,6 @@ use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::engine::network::Replica;
 use crate::plan::zone;
-use driftless_node::internal::SharedNode;
-use driftless_node::raft::internal::may_vote;
 use driftless_node::raft::{GroupId, Membership, NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,7 +56,7 @@ fn intact_members(
         if healthy.contains(&member.id)
             && member.damage != DiskDamage::Disk
             && !node.is_damaged()
-            && may_vote(raft)
+            && raft.may_vote()
         {
             let membership = raft.membership().clone();
             intact.insert(raft.id(), Voter { replica, last: raft.last(), membership });

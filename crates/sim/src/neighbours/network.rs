@@ -2,7 +2,7 @@
 
 use crate::random::Random;
 use crate::standalone::Standalone;
-use driftless_host::internal::{HostAction, HostEvent};
+use driftless_host::{HostAction, HostEvent};
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{Action, Answer, LinkId, StopReason};
 use std::collections::{BTreeMap, BTreeSet};

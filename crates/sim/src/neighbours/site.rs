@@ -7,13 +7,14 @@ use crate::property::{Breach, Check, Failure, ensure};
 use crate::random::Random;
 use crate::stall::Stall;
 use crate::standalone::{Launch, StandaloneHost, StandaloneMember, copy_of, failed};
-use driftless_host::internal::{Command, DIRECTORY, HostEvent, MemberEvent};
-use driftless_node::internal::{MemberOptions, cluster_after_recovery};
-use driftless_node::log::internal::write_cluster;
+use driftless_host::{Command, DIRECTORY, HostEvent, MemberEvent};
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Log, Opened, Options};
 use driftless_node::raft::{GroupId, Membership, Moment, NodeId};
-use driftless_node::{ClientRequest, RequestToken, StartMode, StopReason, recovery};
+use driftless_node::{
+    ClientRequest, NodeOptions, RequestToken, StartMode, StopReason, cluster_after_recovery,
+    recovery,
+};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const SECOND: u64 = 1_000_000;
@@ -100,7 +101,7 @@ impl Site {
         let Opened { mut log, identity, groups } =
             Log::open(disk, None, self.log_options()).map_err(failed)?;
         let (record, _) = recovery(&identity, &groups[0]).map_err(failed)?;
-        write_cluster(&mut log, cluster_after_recovery(&identity)).map_err(failed)?;
+        log.write_cluster(cluster_after_recovery(&identity)).map_err(failed)?;
         log.append(&[record]).map(drop).map_err(failed)
     }
 
@@ -111,16 +112,11 @@ impl Site {
         }
         let log_options = self.log_options();
         let machine = &self.machines[&at];
-        let options = MemberOptions {
-            addresses: machine
-                .list
-                .iter()
-                .map(|(id, address)| (*id, address.to_string()))
-                .collect(),
-            readmit_lost_disks: true,
-            is_cluster_closed: machine.is_closed,
-            ..MemberOptions::new(machine.id)
-        };
+        let mut options = NodeOptions::new(machine.id);
+        options.addresses =
+            machine.list.iter().map(|(id, address)| (*id, address.to_string())).collect();
+        options.readmit_lost_disks = true;
+        options.is_cluster_closed = machine.is_closed;
         let launch = Launch {
             disk: machine.disk.clone(),
             log_options,

@@ -13,9 +13,7 @@ use crate::operator::restores::{Promised, check_restore};
 use crate::property::{Breach, Check, Property, ensure};
 use crate::report::HostSituation;
 use crate::stall::Stall;
-use driftless_host::internal::{
-    Backup, BackupRequest, Files, GroupDisk, HostEvent, HostResponse, Salvage,
-};
+use driftless_host::{Backup, BackupRequest, Files, GroupDisk, HostEvent, HostResponse, Salvage};
 use driftless_node::StartMode;
 use driftless_node::log::{Log, Opened, Options};
 use driftless_node::raft::{GroupId, NodeId, Time};

@@ -7,7 +7,7 @@ use crate::engine::event::{FaultEnd, HostWork, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::operator::Operator;
 use crate::report::HostSituation;
-use driftless_host::internal::{HostEvent, MemberEvent, host_of};
+use driftless_host::{HostEvent, MemberEvent, host_of};
 use driftless_node::raft::GroupId;
 
 /// A recovery in progress.

@@ -13,7 +13,7 @@ use crate::property::{Check, ensure};
 use crate::random::Random;
 use crate::report::HostSituation;
 use bytes::Bytes;
-use driftless_host::internal::{Command, NewGroups, Reply, host_of};
+use driftless_host::{Command, NewGroups, Reply, host_of};
 use driftless_node::raft::{Change, GroupId, NodeId};
 use driftless_node::{ClientRequest, MemberChange};
 use std::collections::{BTreeMap, BTreeSet};

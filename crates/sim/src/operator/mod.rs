@@ -29,7 +29,7 @@ use crate::operator::probes::Probe;
 use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
 use crate::report::Situation;
-use driftless_host::internal::Command;
+use driftless_host::Command;
 use driftless_node::RequestToken;
 use driftless_node::raft::{Change, NodeId};
 use std::collections::{BTreeMap, BTreeSet};

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::operator::{Operator, OperatorAction};
 use crate::report::HostSituation;
-use driftless_host::internal::{Command, MovePlan, Moves, Survey};
+use driftless_host::{Command, MovePlan, Moves, Survey};
 use driftless_node::raft::{GroupId, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
 

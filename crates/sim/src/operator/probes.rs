@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::network::Replica;
 use crate::operator::{Operator, OperatorAction};
-use driftless_host::internal::Command;
+use driftless_host::Command;
 use driftless_node::raft::{Change, NodeId, Time};
 use driftless_node::{ClientRequest, RequestToken};
 

@@ -10,7 +10,7 @@ use crate::operator::planned_moves::PlannedMoves;
 use crate::property::{Breach, ensure};
 use crate::report::HostSituation;
 use crate::stall::Stall;
-use driftless_host::internal::{Command, DIRECTORY, host_of, summarise};
+use driftless_host::{Command, DIRECTORY, host_of, summarise};
 use driftless_node::Node;
 use driftless_node::raft::{Change, GroupId, NodeId};
 use std::collections::{BTreeSet, VecDeque};

@@ -1,7 +1,7 @@
 //! A move must promote a learner only after that learner has applied the entry that added it.
 
 use crate::property::{Check, ensure};
-use driftless_host::internal::DIRECTORY;
+use driftless_host::DIRECTORY;
 use driftless_node::Node;
 use driftless_node::raft::{GroupId, Index, NodeId, Role};
 use std::collections::{BTreeMap, BTreeSet};

@@ -16,11 +16,9 @@ use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
 use crate::random::Random;
 use crate::report::Situation;
-use driftless_node::internal::cluster_after_recovery;
 use driftless_node::log::Opened;
-use driftless_node::log::internal::write_cluster;
 use driftless_node::raft::{Change, Membership, NodeId};
-use driftless_node::{StartMode, recovery};
+use driftless_node::{StartMode, cluster_after_recovery, recovery};
 
 /// How often the operator checks whether there are enough members again.
 const CHECK_INTERVAL_US: u64 = 400_000;
@@ -155,7 +153,7 @@ fn recover_from(cluster: &mut Cluster<'_>, id: NodeId) -> Result<(), Breach> {
     let checked = member.durable.recover(id, &found);
     cluster.enforce(checked, (0, 0))?;
     let (record, recovered) = recovery(&identity, &found).map_err(|why| cannot(&why))?;
-    write_cluster(&mut log, cluster_after_recovery(&identity)).map_err(|why| cannot(&why))?;
+    log.write_cluster(cluster_after_recovery(&identity)).map_err(|why| cannot(&why))?;
     log.append(std::slice::from_ref(&record)).map_err(|why| cannot(&why))?;
     let member = cluster.members.get_mut(&id).expect("a member of this world");
     member.durable.written(&record);

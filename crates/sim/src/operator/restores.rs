@@ -6,15 +6,13 @@ use crate::erased::Workloads;
 use crate::property::{Breach, Check, Property, ensure};
 use crate::random::hash_bytes;
 use bytes::Bytes;
-use driftless_host::internal::{BackupFile, Directory, Files, restore};
+use driftless_host::{BackupFile, Directory, Files, restore};
 use driftless_node::codec::EntryKind;
-use driftless_node::internal::PortableEntry;
-use driftless_node::log::internal::opened_store;
 use driftless_node::log::memory::MemoryDisk;
-use driftless_node::log::{Identity, Log, Opened, Options, Recovered};
+use driftless_node::log::{Identity, Log, Opened, Options, Recovered, SnapshotStore};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Index, NodeId};
-use driftless_node::{Replay, SnapshotDone, SnapshotPort};
+use driftless_node::{PortableEntry, Replay, SnapshotDone, SnapshotPort};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::Cursor;
@@ -118,7 +116,7 @@ fn load(
     let Some(meta) = stored.snapshot.as_ref().filter(|meta| meta.last.index > Index(0)) else {
         return Ok(Bytes::new());
     };
-    match SnapshotPort::new(opened_store(disk.clone()), stored.group).load(meta, machine) {
+    match SnapshotPort::new(SnapshotStore::opened(disk.clone()), stored.group).load(meta, machine) {
         SnapshotDone::Loaded { result: Ok(Some(sidecar)) } => Ok(sidecar),
         SnapshotDone::Loaded { result: Err(error) } => Err(failed(error)),
         _ => Err(failed("a snapshot is missing")),

@@ -9,8 +9,7 @@ use crate::describe::list;
 use crate::engine::network::Replica;
 use crate::operator::Operator;
 use crate::stall::Stall;
-use driftless_host::internal::host_of;
-use driftless_node::internal::SharedNode;
+use driftless_host::host_of;
 use driftless_node::raft::{Change, GroupId, NodeId, Raft};
 
 /// The leader of `group`, if it works and the group must serve.

@@ -3,7 +3,7 @@
 use crate::plan::impairment::SLOW_SNAPSHOT_SEEDS;
 use crate::plan::{MILLI, Plan, SECOND};
 use crate::random::Random;
-use driftless_node::internal::MemberOptions;
+use driftless_node::NodeOptions;
 use driftless_node::raft::NodeId;
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ pub(super) fn has_default_options(seed: u64) -> bool {
 impl Plan {
     /// Replaces the drawn options, except for the zones, the sizes of files and the interval of snapshots.
     pub(super) fn use_default_options(&mut self, random: &mut Random) {
-        let options = MemberOptions::new(NodeId(1));
+        let options = NodeOptions::new(NodeId(1));
         self.election_timeout_us = options.raft.election_timeout_us;
         self.heartbeat_interval_us = options.raft.heartbeat_interval_us;
         self.pre_vote = options.raft.pre_vote;

@@ -5,7 +5,7 @@ use crate::plan::distance::Distance;
 use crate::plan::impairment::Impairment;
 use crate::plan::outage::OutageStep;
 use crate::random::Random;
-use driftless_host::internal::WAKING_MAX;
+use driftless_host::WAKING_MAX;
 use std::fmt;
 
 /// All settings and faults of one simulation.

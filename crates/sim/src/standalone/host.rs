@@ -3,7 +3,7 @@
 use super::opaque::Opaque;
 use super::{Launch, Standalone, failed};
 use crate::property::Breach;
-use driftless_host::internal::{
+use driftless_host::{
     DIRECTORY, Files, HostAction, HostCore, HostEvent, LogPort, LogTask, Settings, erased,
 };
 use driftless_node::Node;

@@ -5,8 +5,7 @@ use super::{Launch, Standalone, failed};
 use crate::cluster::single::GROUP;
 use crate::property::Breach;
 use crate::random::Random;
-use driftless_host::internal::{HostAction, HostEvent, MemberEvent};
-use driftless_node::internal::{check_invariants, new_node};
+use driftless_host::{HostAction, HostEvent, MemberEvent};
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Log, Opened};
 use driftless_node::machine::Durable;
@@ -31,7 +30,7 @@ impl StandaloneMember {
             Log::open(launch.disk, None, launch.log_options).map_err(failed)?;
         let recovered = groups.pop().expect("a single member has one group");
         let known = log.known_peers().clone();
-        let mut node = new_node(
+        let mut node = Node::new(
             launch.options,
             identity,
             recovered,
@@ -111,7 +110,7 @@ impl Standalone for StandaloneMember {
             self.node.handle(Moment { now, random: self.random.draw() }, event, &mut actions);
         }
         self.node.flush(Moment { now, random: self.random.draw() }, &mut actions);
-        check_invariants(&self.node);
+        self.node.check_invariants();
         actions.into_iter().filter_map(|action| self.execute(now, action)).collect()
     }
 

@@ -9,12 +9,11 @@ pub(crate) use host::StandaloneHost;
 pub(crate) use member::StandaloneMember;
 
 use crate::property::{Breach, Property};
-use driftless_host::internal::{HostAction, HostEvent};
-use driftless_node::Node;
-use driftless_node::internal::MemberOptions;
+use driftless_host::{HostAction, HostEvent};
 use driftless_node::log::Options;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::raft::{Moment, Time};
+use driftless_node::{Node, NodeOptions};
 use std::fmt::Display;
 
 /// A running process. A single member uses the events and actions of a host too.
@@ -34,7 +33,7 @@ pub(crate) struct Launch {
     /// It must have a log.
     pub(crate) disk: MemoryDisk,
     pub(crate) log_options: Options,
-    pub(crate) options: MemberOptions,
+    pub(crate) options: NodeOptions,
     pub(crate) adds_itself: bool,
     /// The duration of each batch of the log.
     pub(crate) sync_us: u64,

@@ -7,7 +7,7 @@ use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, Check, Property, ensure};
 use crate::report::HostSituation;
 use crate::system::{APPLY_RETRY_US, System};
-use driftless_host::internal::{
+use driftless_host::{
     DIRECTORY, HostAction, HostEvent, Job, JobDone, JobKind, LogReport, MemberEvent, host_of,
 };
 use driftless_node::raft::GroupId;

@@ -1,7 +1,6 @@
 //! Members take turns at slow snapshots, and a leader with a stalled disk hands over only if that helps.
 
 use crate::support::Clients;
-use driftless_sim::node::internal::is_saving_snapshot;
 use driftless_sim::node::raft::{NodeId, Term};
 use driftless_sim::plan::{Fault, PlannedFault, Target};
 use driftless_sim::{Observation, Observer, Plan, World};
@@ -73,7 +72,7 @@ impl Observer for Timeline {
         let has_saved = self.began.contains_key(&id);
         let entries = applied.saturating_sub(*self.began.get(&id).unwrap_or(&0));
         let has_applied = self.applied.insert(id, applied) != Some(applied);
-        if !is_saving_snapshot(node) {
+        if !node.is_saving_snapshot() {
             self.saving.remove(&id);
             if has_applied {
                 self.entries_max = self.entries_max.max(entries);

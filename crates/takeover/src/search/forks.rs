@@ -13,7 +13,7 @@ use super::log::{Kind, Log, Members, contains, ids_of, named_in, voters_after};
 use super::machine::{CLUSTER_ID, Disk, Node, Program, successor_id};
 use super::violation::Violation;
 use super::world::World;
-use crate::internal::{History, Position, Successor, restored_cluster_id};
+use crate::{History, Position, Successor, restored_cluster_id};
 use std::rc::Rc;
 
 /// The origin of the second history.

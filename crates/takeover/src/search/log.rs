@@ -1,6 +1,6 @@
 //! A log of the model, in either program.
 
-use crate::internal::Position;
+use crate::Position;
 
 /// A set of members, as bits.
 pub(super) type Members = u8;

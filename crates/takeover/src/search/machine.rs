@@ -6,7 +6,7 @@
 use super::agreement_0_1_3 as released;
 use super::log::{Kind, Log, Members, ids_of, voters_after};
 use super::violation::Violation;
-use crate::internal::{
+use crate::{
     EtcdLog, Files, History, KeptLog, Mark, NodeLog, Peer, Promise, Rollback, Successor, View,
 };
 use std::rc::Rc;

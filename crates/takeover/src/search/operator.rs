@@ -5,7 +5,7 @@ use super::log::{Log, Members, contains, ids_of, is_majority, named_in, voters_a
 use super::machine::{Machine, Program};
 use super::violation::Violation;
 use super::world::{Action, World};
-use crate::internal::Remedy;
+use crate::Remedy;
 
 /// The rounds in which all programs take their steps, and the remedies, before the operator gives up.
 const ROUNDS_MAX: usize = 16;

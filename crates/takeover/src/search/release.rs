@@ -4,7 +4,7 @@ use super::agreement_0_1_3::{Origin, PeerProgram, Stage, Step, TakeoverState, Vi
 use super::machine::{Disk, Node, Program, released_id};
 use super::violation::Violation;
 use super::world::World;
-use crate::internal::{History, Position, Successor};
+use crate::{History, Position, Successor};
 
 impl Disk {
     fn standing(&self, id: u64, count: usize) -> PeerProgram {

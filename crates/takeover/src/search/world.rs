@@ -12,7 +12,7 @@ use super::log::{
 };
 use super::machine::{Disk, Leader, Machine, Node, Program, history_of, list, successor_id};
 use super::violation::Violation;
-use crate::internal::{Offer, Peer, Report, Step, Successor};
+use crate::{Offer, Peer, Report, Step, Successor};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 

@@ -17,9 +17,9 @@ pub struct Report {
     pub(crate) vote: Option<u64>,
     /// The last entry of its etcd log.
     pub(crate) log: Position,
-    /// See [`EtcdLog::voters`](crate::internal::EtcdLog::voters).
+    /// See [`EtcdLog::voters`](crate::EtcdLog::voters).
     pub(crate) voters: Vec<Vec<u64>>,
-    /// See [`EtcdLog::removed`](crate::internal::EtcdLog::removed).
+    /// See [`EtcdLog::removed`](crate::EtcdLog::removed).
     #[serde(default)]
     pub(crate) removed: Vec<u64>,
     pub(crate) history: History,

@@ -32,7 +32,7 @@ pub enum Wish {
     RequestId,
     /// The answer to an encoded query.
     Query(Bytes),
-    /// A [`Delivery`](crate::internal::Delivery) without events, after which a subscription begins.
+    /// A [`Delivery`](crate::Delivery) without events, after which a subscription begins.
     Position,
     /// The next delivery after a step with this mark, for a topic. After a while, it may have no events.
     Wait(u64, u64, Bytes),

@@ -6,7 +6,7 @@
 use crate::entry::{Origin, failed, succeeded};
 use crate::error::CallError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use driftless_node::internal::Lineage;
+use driftless_node::Lineage;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 

@@ -3,16 +3,14 @@
 use crate::support::{apply, entry};
 use bytes::Bytes;
 use driftless_machine::StateMachine;
-use driftless_node::Members;
 use driftless_node::codec::Versions;
-use driftless_node::internal::Lineage;
 use driftless_node::raft::{NodeId, Time};
-use driftless_typed::internal::wire::{self, Request};
-use driftless_typed::internal::{
-    Admitted, Budget, ClientAddress, Cursor, Limits, Origin, PortMember,
+use driftless_node::{Lineage, Members};
+use driftless_typed::wire::{self, Request};
+use driftless_typed::{
+    Admitted, App, Budget, CallError, ClientAddress, Context, Cursor, Events, Limits, Origin, Port,
+    PortMember, Ticket, Typed,
 };
-use driftless_typed::internal::{Port, Ticket};
-use driftless_typed::{App, CallError, Context, Events, Typed};
 use serde::{Deserialize, Serialize};
 use std::task::Waker;
 use std::time::Duration;

@@ -3,9 +3,10 @@
 use crate::support::{admitted, apply, digest, entry, read, tick};
 use bytes::Bytes;
 use driftless_machine::StateMachine;
-use driftless_typed::internal::{ClientAddress, Entry, Origin, decode_tolerantly};
-use driftless_typed::internal::{encode_request, value_in};
-use driftless_typed::{App, CallError, Context, Typed};
+use driftless_typed::{
+    App, CallError, ClientAddress, Context, Entry, Origin, Typed, decode_tolerantly,
+    encode_request, value_in,
+};
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
 
@@ -185,7 +186,7 @@ fn a_value_that_the_previous_release_cannot_decode_waits_for_the_agreement() {
     for (tree, is_accepted) in [(Tree::Maybe(None), true), (Tree::Maybe(Some(())), false)] {
         let mut encoded = Vec::new();
         encode_request(&tree, &mut encoded).unwrap();
-        let command = driftless_typed::internal::admit::<Trees>(&encoded, None).unwrap();
+        let command = driftless_typed::admit::<Trees>(&encoded, None).unwrap();
         assert_eq!(command.entry(previous).is_ok(), is_accepted);
         assert!(command.entry(Versions { protocol: Version::NEWEST, ..previous }).is_ok());
     }

@@ -3,8 +3,7 @@
 
 use crate::support::{apply, digest, entry, read, tick};
 use driftless_machine::StateMachine;
-use driftless_typed::internal::{reply_in, value_in};
-use driftless_typed::{App, Context, Typed};
+use driftless_typed::{App, Context, Typed, reply_in, value_in};
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};

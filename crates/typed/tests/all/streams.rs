@@ -4,9 +4,9 @@
 mod fuzz;
 
 use bytes::{Bytes, BytesMut};
-use driftless_node::internal::Lineage;
+use driftless_node::Lineage;
 use driftless_node::raft::{GroupId, NodeId, Time};
-use driftless_typed::internal::{
+use driftless_typed::{
     Acceptor, CallerCache, ConnectionId, InvalidFrame, KnownHosts, Multiplexer, SocketOrder,
     StreamId, StreamRead,
 };

@@ -3,8 +3,7 @@
 use bytes::Bytes;
 use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine, Tick};
 use driftless_node::codec::{Version, Versions};
-use driftless_typed::internal::{Origin, admit, encode_request};
-use driftless_typed::{App, CallError};
+use driftless_typed::{App, CallError, Origin, admit, encode_request};
 use std::io;
 use std::time::Duration;
 

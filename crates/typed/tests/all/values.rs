@@ -5,7 +5,7 @@
 mod model;
 
 use bytes::Bytes;
-use driftless_typed::internal::{
+use driftless_typed::{
     decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
     encode_checked, encode_request, encode_summarized, fingerprint, summarize,
 };

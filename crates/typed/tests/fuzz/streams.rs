@@ -4,10 +4,10 @@
 //! The first byte of an input chooses the end. The rest is a script, whose steps have an operation, a
 //! stream and a size. So a short input can fill a window of 256 KiB.
 
-use driftless_node::internal::Lineage;
+use driftless_node::Lineage;
 use driftless_node::raft::{GroupId, NodeId, Time};
-use driftless_typed::internal::wire::{Frame, WELCOME};
-use driftless_typed::internal::{
+use driftless_typed::wire::{Frame, WELCOME};
+use driftless_typed::{
     Acceptor, ConnectionId, InvalidFrame, KnownHosts, Multiplexer, StreamId, StreamRead,
 };
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,9 +2,7 @@
 //! type. The tests and the fuzz target `typed_value` share this file.
 
 use bytes::Bytes;
-use driftless_typed::internal::{
-    decode_request, decode_strictly, decode_tolerantly, encode, encode_checked,
-};
+use driftless_typed::{decode_request, decode_strictly, decode_tolerantly, encode, encode_checked};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 use std::collections::BTreeMap;

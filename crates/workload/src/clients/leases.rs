@@ -4,7 +4,6 @@
 //! simulation. When it ends is decided by the clocks of the leaders, which drift. If a client stops renewing its
 //! lease, the leader must revoke the lease, however slowly its commands are committed.
 
-use driftless_kv::internal::recording_early;
 use driftless_kv::lease::{LeaseChanges, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Reader, Reply, Response};
 use driftless_sim::node::raft::NodeId;
@@ -300,7 +299,7 @@ impl MemberLeases {
         {
             let lessor = Lessor::new(term, &managed.leases, managed.clock_ms, now_ms, options);
             // No lease of a run is old enough for a record, so the lessors of odd terms record early.
-            let lessor = if term % 2 == 1 { recording_early(lessor) } else { lessor };
+            let lessor = if term % 2 == 1 { lessor.recording_early() } else { lessor };
             self.lessor = Some((lessor, managed.changes));
             self.abandoned_ms.clear();
         }

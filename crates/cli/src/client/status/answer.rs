@@ -1,8 +1,7 @@
 //! The answer of one member to `driftless status`.
 
 use driftless_api as pb;
-use driftless_diagnosis::internal::StatusPage;
-use driftless_diagnosis::{Contact, StatusReport};
+use driftless_diagnosis::{Contact, StatusPage, StatusReport};
 
 /// The answer of one member.
 pub(super) struct Answer {

@@ -2,10 +2,8 @@
 
 use super::answer::{Answer, Reported};
 use driftless_api as pb;
-use driftless_client::internal::has_certificate_of;
 use driftless_client::{Connector, Endpoint};
-use driftless_diagnosis::Contact;
-use driftless_diagnosis::internal::{Program, Programs, StatusPage};
+use driftless_diagnosis::{Contact, Program, Programs, StatusPage};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -81,8 +79,8 @@ async fn forwards(answer: &Answer, etcd: &[&Answer], connector: &Connector) -> b
         }
         // With TLS, the connection fails if the certificate of etcd lacks the name of this member.
         if let (Contact::Failed, Ok(other)) = (answer.contact, other.endpoint.parse())
-            && has_certificate_of(connector, &own, &other).await
-            && !has_certificate_of(connector, &own, &own).await
+            && connector.has_certificate_of(&own, &other).await
+            && !connector.has_certificate_of(&own, &own).await
         {
             return true;
         }

@@ -12,8 +12,9 @@ use crate::output::readable;
 use driftless_api as pb;
 use driftless_api::client::{LoadClient, MaintenanceClient};
 use driftless_client::{Cluster, Connector, Endpoint, accepts_connections, describe};
-use driftless_diagnosis::internal::{Program, Programs, StatusPage};
-use driftless_diagnosis::{Contact, Facts, Log, Member, Share, StatusReport};
+use driftless_diagnosis::{
+    Contact, Facts, Log, Member, Program, Programs, Share, StatusPage, StatusReport,
+};
 use std::cmp::Reverse;
 use std::io::ErrorKind;
 use std::time::Duration;

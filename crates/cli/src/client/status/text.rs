@@ -7,7 +7,6 @@ use crate::failure::Failure;
 use crate::output::{Table, human_bytes, print, print_bytes};
 use driftless_api as pb;
 use driftless_api::escape::escape_controls;
-use driftless_diagnosis::internal::problem_name;
 use driftless_diagnosis::{Contact, MANUAL, Member, State, Verdict, duration};
 use std::io::IsTerminal as _;
 
@@ -50,7 +49,7 @@ fn problems(verdict: &Verdict) -> String {
     for problem in &verdict.problems {
         text += &wrap("* ", &problem.text);
         text += &wrap("  ", &problem.remedy);
-        text += &wrap("  ", &format!("See {MANUAL}#{}", problem_name(problem)));
+        text += &wrap("  ", &format!("See {MANUAL}#{}", problem.name()));
     }
     text
 }
@@ -117,7 +116,7 @@ fn states(answers: &[Answer], verdict: &Verdict) -> Table {
             Err(_) if answer.contact == Contact::Connected => "unknown",
             Err(_) => "unreachable",
         };
-        let role = apart(answer, verdict).map_or(role, problem_name);
+        let role = apart(answer, verdict).map_or(role, driftless_diagnosis::Problem::name);
         let number = |of: fn(&pb::StatusResponse) -> u64| {
             status(answer).map_or_else(dash, |status| of(status).to_string())
         };

@@ -8,7 +8,7 @@ use super::HostConsensus;
 use crate::host::inbox::MemberInbox;
 use crate::host::member::RunningMember;
 use crate::host::view::{DirectoryProgress, MemberStart};
-use driftless_host::internal::{DIRECTORY, HostAction, Job, LogTask, host_of, name_hosts};
+use driftless_host::{DIRECTORY, HostAction, Job, LogTask, host_of, name_hosts};
 use driftless_node::raft::{GroupId, Role, Time};
 use driftless_node::{Action, Report, StopReason};
 use std::any::Any;

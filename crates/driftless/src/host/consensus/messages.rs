@@ -6,7 +6,7 @@ use crate::inbox::{ApplicationMessage, LinkMessage};
 use crate::metrics::add;
 use crate::storage::export_file::OpenReply;
 use crate::storage::open_newest;
-use driftless_host::internal::{DIRECTORY, HostEvent, JobDone, MemberEvent};
+use driftless_host::{DIRECTORY, HostEvent, JobDone, MemberEvent};
 use driftless_node::Node;
 use driftless_node::raft::{GroupId, Time};
 

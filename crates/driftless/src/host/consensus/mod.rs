@@ -25,7 +25,7 @@ use crate::inbox::answers::Answers;
 use crate::inbox::{ApplicationMessage, CloseInbox, PeerLink};
 use crate::links::Dialler;
 use crate::metrics::Counters;
-use driftless_host::internal::{DIRECTORY, Directory, HostAction, HostCore, HostResponse};
+use driftless_host::{DIRECTORY, Directory, HostAction, HostCore, HostResponse};
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{LinkId, StopReason};
 use std::collections::{BTreeMap, HashMap};

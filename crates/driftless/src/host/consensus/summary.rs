@@ -1,7 +1,7 @@
 //! Logs the elections of a host in summaries, because thousands of groups can change their leaders at once.
 
 use crate::LEADERSHIP_LOG_TARGET;
-use driftless_host::internal::{DIRECTORY, HostCore};
+use driftless_host::{DIRECTORY, HostCore};
 use driftless_node::raft::{GroupId, Role, Time};
 use std::collections::BTreeSet;
 

@@ -3,8 +3,8 @@
 use super::{Members, until};
 use driftless::{AgreedTime, App, Bytes, Client, ClientPort, Context, Events, Handle};
 use driftless::{ClusterId, LocalCluster, NodeId, Notice, Queries, Running, Typed};
-use driftless_typed::internal::wire::{self, Request};
-use driftless_typed::internal::{Origin, encode_request, reply_in};
+use driftless_typed::wire::{self, Request};
+use driftless_typed::{Origin, encode_request, reply_in};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;

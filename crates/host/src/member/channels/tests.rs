@@ -4,10 +4,9 @@ use super::{AT_ONCE, Channels};
 use crate::connections::Direction;
 use crate::port::Settings;
 use crate::shared::Shared;
-use driftless_node::codec::internal::HostHeartbeat;
-use driftless_node::internal::MemberOptions;
+use driftless_node::codec::HostHeartbeat;
 use driftless_node::raft::{GroupId, Moment, NodeId, Time};
-use driftless_node::{Event, LinkId};
+use driftless_node::{Event, LinkId, NodeOptions};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
@@ -24,7 +23,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let mut options = MemberOptions::new(NodeId(1));
+        let mut options = NodeOptions::new(NodeId(1));
         options.raft.election_timeout_us = 3_200;
         options.compare_every_us = u64::MAX;
         let settings = Settings {

@@ -6,9 +6,8 @@
 
 use crate::node::Node;
 use crate::port::Action;
-use driftless_raft::internal::{DriverInput, answered_round, inform};
 use driftless_raft::progress::Flow;
-use driftless_raft::{Index, Input, Moment, NodeId, Role, Term, Time};
+use driftless_raft::{DriverInput, Index, Input, Moment, NodeId, Role, Term, Time, inform};
 
 /// A leader steps down after this many election timeouts without progress.
 const STANDSTILL_TIMEOUTS: u64 = 4;
@@ -177,7 +176,7 @@ impl Node {
 
         Some(if progress.match_index() >= standstill.awaited {
             Voter::Works
-        } else if answered_round(&self.raft, id, now).is_none() {
+        } else if self.raft.answered_round(id, now).is_none() {
             Voter::Silent
         } else if self.storage.space.was_full(id, now) {
             Voter::Full

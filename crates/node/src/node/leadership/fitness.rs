@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 use crate::port::{Action, Report, Unfit};
-use driftless_codec::internal::{Fitness, PeerMessage};
+use driftless_codec::{Fitness, PeerMessage};
 use driftless_raft::{Moment, NodeId, Role, Time};
 
 impl Node {

@@ -16,7 +16,7 @@ use crate::node::Node;
 use crate::node::leadership::backstop::Backstop;
 use crate::node::leadership::successors::Preference;
 use crate::port::{Action, Report, Unfit};
-use driftless_codec::internal::Fitness;
+use driftless_codec::Fitness;
 use driftless_raft::{Input, Moment, NodeId, Role, Time};
 use std::collections::BTreeMap;
 

@@ -2,9 +2,8 @@
 //! `membership/slow_apply.rs` decides when.
 
 use crate::node::Node;
-use crate::node::leadership::successors::successors;
 use crate::port::{Action, Report};
-use driftless_codec::internal::{ApplyProbe, PeerMessage};
+use driftless_codec::{ApplyProbe, PeerMessage};
 use driftless_raft::{Moment, NodeId, Role, Time};
 
 impl Node {
@@ -71,7 +70,7 @@ impl Node {
 
     /// Hands over to the best of the voters that have applied the batch.
     fn hand_over_for_apply(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if let Some(to) = successors(self, moment.now).find(|id| self.slow_apply.has_confirmed(*id))
+        if let Some(to) = self.successors(moment.now).find(|id| self.slow_apply.has_confirmed(*id))
             && self.hand_over(moment, to, actions)
         {
             let busy_us = self.slow_apply.begin_transfer(moment.now);

@@ -1,9 +1,8 @@
 //! The order in which the other voters should succeed a leader.
 
 use crate::node::Node;
-use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::progress::{Flow, Progress};
-use driftless_raft::{GroupId, Index, NodeId, Time};
+use driftless_raft::{DriverInput, GroupId, Index, NodeId, Time, inform};
 use std::cmp::Reverse;
 
 /// A host's order of the voters of a group. The voter with the lowest number should lead.
@@ -32,12 +31,12 @@ struct Successor {
     id: NodeId,
 }
 
-/// The connected voters that may succeed `leader`, the best first. There are none if that node does not lead.
-pub fn successors(leader: &Node, now: Time) -> impl Iterator<Item = NodeId> + use<> {
-    leader.ordered_successors(now).into_iter().map(|successor| successor.id)
-}
-
 impl Node {
+    /// The connected voters that may succeed this leader, the best first. There are none if this member does not lead.
+    pub fn successors(&self, now: Time) -> impl Iterator<Item = NodeId> + use<> {
+        self.ordered_successors(now).into_iter().map(|successor| successor.id)
+    }
+
     fn ordered_successors(&self, now: Time) -> Vec<Successor> {
         // After a quiescence all answers are old, so silence is measured from the newest one.
         let newest = self.raft.followers().map(|(_, progress)| progress.heard_at()).max();
@@ -93,7 +92,7 @@ impl Node {
 
     /// Gives the order to the algorithm, which is about to end this leadership itself.
     pub(super) fn name_successors(&mut self, now: Time) {
-        let order = successors(self, now).collect();
+        let order = self.successors(now).collect();
         inform(&mut self.raft, DriverInput::Successors(order));
     }
 }

@@ -200,7 +200,7 @@ impl Cluster {
         if let Some(node) = self.members.get_mut(&id).and_then(|member| member.node.as_mut()) {
             node.set_wall_clock(std::time::Duration::from_micros(moment.now.0));
             node.flush(moment, &mut actions);
-            crate::internal::check_invariants(node);
+            node.check_invariants();
         }
         self.carry_out(id, actions);
     }
@@ -224,7 +224,7 @@ impl Cluster {
             node.handle(moment, event, &mut actions);
             node.set_wall_clock(std::time::Duration::from_micros(moment.now.0));
             node.flush(moment, &mut actions);
-            crate::internal::check_invariants(node);
+            node.check_invariants();
             self.carry_out(id, actions);
         }
     }

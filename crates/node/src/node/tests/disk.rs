@@ -5,7 +5,6 @@ use super::member::AMPLE;
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::sidecar;
-use crate::node::forced::continue_alone;
 use crate::port::{
     Answer, ClientRequest, Event, LogDone, MemberChange, NodeOptions, Report, RequestError,
     RequestToken, StopReason,
@@ -69,7 +68,7 @@ fn a_survivor_begins_no_term_until_its_log_has_space_for_the_recovery() {
         let (moment, mut actions) = (cluster.moment(), Vec::new());
         let node = cluster.members.get_mut(&id).and_then(|it| it.node.as_mut()).expect("it runs");
         let before = (node.raft.term(), node.raft.last());
-        continue_alone(node, moment, &mut actions);
+        node.continue_alone(moment, &mut actions);
         let is_alone = node.raft.membership().iter().count() == 1;
         assert!(is_alone || (node.raft.term(), node.raft.last()) == before);
         cluster.carry_out(id, actions);

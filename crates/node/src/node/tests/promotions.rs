@@ -3,7 +3,6 @@
 use super::cluster::{Cluster, elected};
 use super::hung_leader::hang;
 use super::members::named;
-use crate::internal::SharedNode;
 use crate::port::{Answer, ClientRequest, Event, RequestError, RequestToken};
 use driftless_raft::{Change, ChangeRefusal, NodeId, Time};
 

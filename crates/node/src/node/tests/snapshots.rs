@@ -5,8 +5,8 @@ use crate::Node;
 use crate::envelope::OpenSession;
 use crate::port::SnapshotChunk;
 use crate::port::{
-    Action, Answer, ClientRequest, Event, LogDone, MemberOptions, NodeOptions, Report,
-    RequestError, RequestToken, SnapshotDone, SnapshotJob,
+    Action, Answer, ClientRequest, Event, LogDone, NodeOptions, Report, RequestError, RequestToken,
+    SnapshotDone, SnapshotJob,
 };
 use crate::snapshots::{ChunkSender, Snapshots};
 use bytes::Bytes;
@@ -29,7 +29,7 @@ pub(super) fn frequent_snapshots(id: NodeId) -> NodeOptions {
 
 #[test]
 fn snapshots_of_a_large_state_stay_in_proportion_to_the_log() {
-    let options = MemberOptions { snapshot_every_entries: 10_000, ..MemberOptions::new(NodeId(1)) };
+    let options = NodeOptions { snapshot_every_entries: 10_000, ..NodeOptions::new(NodeId(1)) };
     let entries_until_due = |state_bytes, entry_bytes| {
         let mut snapshots = Snapshots::new(None);
         snapshots.set_state_bytes(state_bytes);
@@ -45,7 +45,7 @@ fn snapshots_of_a_large_state_stay_in_proportion_to_the_log() {
 
 #[test]
 fn a_snapshot_of_a_large_state_does_not_wait_if_it_is_needed() {
-    let options = MemberOptions::from(frequent_snapshots(NodeId(1)));
+    let options = frequent_snapshots(NodeId(1));
     let is_due = |low_space, cause: &dyn Fn(&mut Snapshots)| {
         let mut snapshots = Snapshots::new(None);
         snapshots.set_state_bytes(1 << 30);

@@ -4,7 +4,6 @@ use super::cluster::{Cluster, elected};
 use super::disk::{NEARLY_FULL, set_room};
 use super::hung_leader::hang;
 use super::members::named;
-use crate::internal::successors;
 use crate::port::{Answer, NodeOptions};
 use driftless_raft::{Change, NodeId, Time};
 
@@ -23,7 +22,7 @@ fn ranked(id: NodeId) -> NodeOptions {
 }
 
 fn order(cluster: &Cluster) -> Vec<u64> {
-    successors(cluster.running(1), Time(cluster.now)).map(|id| id.0).collect()
+    cluster.running(1).successors(Time(cluster.now)).map(|id| id.0).collect()
 }
 
 #[test]

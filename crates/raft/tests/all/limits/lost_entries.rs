@@ -2,7 +2,6 @@
 
 use crate::one_member::{BOB, append, at, follower, snapshot};
 use driftless_raft::TermRange;
-use driftless_raft::internal::contradicts_committed;
 
 #[test]
 fn only_a_current_leader_with_another_committed_entry_is_a_contradiction() {
@@ -23,11 +22,11 @@ fn only_a_current_leader_with_another_committed_entry_is_a_contradiction() {
         (append(5, at(1, 1), &[TermRange::new(5, 4, 4)], 0), false),
     ] {
         for member in [&with_log, &compacted] {
-            assert_eq!(contradicts_committed(&member.raft, &message), expected, "{message:?}");
+            assert_eq!(member.raft.contradicts_committed(&message), expected, "{message:?}");
         }
     }
     let earlier_term = append(5, at(1, 2), &[TermRange::new(1, 3, 3)], 0);
-    assert!(contradicts_committed(&with_log.raft, &earlier_term));
+    assert!(with_log.raft.contradicts_committed(&earlier_term));
 }
 
 /// The model checker has no driver, and relies on this assertion.

@@ -1,10 +1,9 @@
 //! Which memberships are reported to the driver when appends arrive, and which learners are promoted.
 
 use crate::one_member::{BOB, CAROL, ME, Member, at, elected, follower, heard_by, plain, stored};
-use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{
-    Change, Config, Effect, Index, Input, Membership, MembershipEntry, Message, NodeId, Promotion,
-    Round, Term, TermRange, internal,
+    Change, Config, DriverInput, Effect, Index, Input, Membership, MembershipEntry, Message,
+    NodeId, Promotion, Round, Term, TermRange, inform,
 };
 
 /// Sends the entries from 5 to `last`; entry 5 is a membership. Returns whether it is reported to
@@ -46,7 +45,7 @@ fn only_a_forced_change_promotes_a_learner_whose_program_is_too_old() {
             }
             me.use_permissions();
             for peer in [BOB, CAROL] {
-                me.hear(peer, heard_by(1, internal::round(&me.raft).0));
+                me.hear(peer, heard_by(1, me.raft.round().0));
                 me.hear(peer, stored(1, 1));
             }
             me.step(Input::ChangeMembership { changes: vec![Change::Promote(CAROL)], forced });

@@ -3,10 +3,9 @@
 use crate::one_member::{
     BOB, CAROL, ME, Member, TIMEOUT, append, at, elected, heard_by, plain, sent, started, stored,
 };
-use driftless_raft::internal::{DriverInput, inform};
 use driftless_raft::{
-    Change, ChangeRefusal, Config, Effect, Index, Input, Membership, Message, NodeId, ReadId,
-    Restored, Role, Round, Term, TermRange, Time,
+    Change, ChangeRefusal, Config, DriverInput, Effect, Index, Input, Membership, Message, NodeId,
+    ReadId, Restored, Role, Round, Term, TermRange, Time, inform,
 };
 
 const BEAT: u64 = TIMEOUT / 10;

@@ -22,9 +22,9 @@ use crate::yielding::yield_to_consensus;
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_kv::Reader;
-use driftless_kv::internal::{PinnedRange, range_while, txn_while};
 use driftless_kv::{
-    Command, PointResponse, RangeParts, RangeRequest, RequestOp, Response, TxnRequest, TxnResponse,
+    Command, PinnedRange, PointResponse, RangeParts, RangeRequest, RequestOp, Response, TxnRequest,
+    TxnResponse,
 };
 use prost::Message;
 use range_body::{Keys, Measurement};
@@ -167,7 +167,7 @@ impl<B: Backend> Kv<B> {
                 yield_to_consensus(member.backend());
                 is_wanted()
             };
-            let response = range_while(&store, &range, proceed)?;
+            let response = store.range_while(&range, proceed)?;
             Some(response.map_err(Status::from).and_then(|response| {
                 let header = member.header(response.revision);
                 let frame = RangeFrame::new(&header, &response);
@@ -291,7 +291,7 @@ impl<B: Backend> Kv<B> {
         let is_long = is_long(txn);
         let (member, store, txn) = (Arc::clone(&self.member), store.clone(), txn.clone());
         self.read_off_thread(is_long, connection, call, move |is_wanted| {
-            let response = txn_while(&store, &txn, &mut || is_wanted())?;
+            let response = store.txn_while(&txn, &mut || is_wanted())?;
             Some(response.map_err(Status::from).and_then(|it| read_txn_frame(&member, &txn, it)))
         })
         .await

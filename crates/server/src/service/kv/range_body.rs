@@ -12,8 +12,7 @@ use crate::service::call::load;
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_api::ResponseHeader;
-use driftless_kv::internal::{Interrupted, KeysPart, PinnedRange};
-use driftless_kv::{KeyValue, RangeResponse};
+use driftless_kv::{Interrupted, KeyValue, KeysPart, PinnedRange, RangeResponse};
 use std::ops::Range;
 use std::sync::Arc;
 

@@ -13,8 +13,7 @@ use crate::service::reply::Reply;
 use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_api::field::range_stream_response::RANGE_RESPONSE;
-use driftless_kv::internal::PinnedRange;
-use driftless_kv::{RangeParts, Reader, SortOrder};
+use driftless_kv::{PinnedRange, RangeParts, Reader, SortOrder};
 use std::sync::Arc;
 
 // The texts are those of etcd. Clients then use `Range`.

@@ -83,8 +83,7 @@ impl LeaseManager {
         let Some(active) = &mut *active else { return (None, Instant::now()) };
         active.follow_changes(now_ms);
         let command = active.lessor.poll(now_ms).map(|command| {
-            let needs_barrier =
-                driftless_kv::internal::needs_barrier(&active.lessor, command.number);
+            let needs_barrier = active.lessor.needs_barrier(command.number);
             (command, needs_barrier)
         });
         (command, self.began + Duration::from_millis(active.lessor.next_poll_ms()))

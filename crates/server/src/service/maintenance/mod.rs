@@ -14,8 +14,7 @@ use crate::status::{Code, Status};
 use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use bytes::Bytes;
 use driftless_api as pb;
-use driftless_kv::StateHash;
-use driftless_kv::internal::{is_evacuating, release_ranges};
+use driftless_kv::{StateHash, release_ranges};
 use parking_lot::Mutex;
 use standby::STANDBY_NOTE;
 use std::collections::BTreeMap;
@@ -118,7 +117,7 @@ impl<B: Backend> Maintenance<B> {
         let reader = self.member.backend().reader();
         loop {
             self.release_history();
-            while reader.sweep() || is_evacuating(reader) {
+            while reader.sweep() || reader.is_evacuating() {
                 let revision = reader.revision();
                 sleep(RECLAIM_PAUSE).await;
                 if reader.revision() != revision {
@@ -144,7 +143,7 @@ impl<B: Backend> Maintenance<B> {
         let until = call.deadline.into_std();
         off_thread(move || {
             while Instant::now() < until
-                && (reader.sweep() || reader.transfer_values() || is_evacuating(&reader))
+                && (reader.sweep() || reader.transfer_values() || reader.is_evacuating())
             {
                 std::thread::yield_now();
             }

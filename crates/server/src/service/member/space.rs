@@ -9,8 +9,7 @@ use crate::backend::Backend;
 use crate::metrics::{MemberCondition, OutOfSpace};
 use crate::status::Status;
 use driftless_api as pb;
-use driftless_kv::AlarmKind;
-use driftless_kv::internal::{release_ranges, try_sweep};
+use driftless_kv::{AlarmKind, release_ranges};
 use std::collections::BTreeSet;
 
 /// The name of an active alarm in etcd's messages and metrics.
@@ -33,7 +32,7 @@ impl<B: Backend> LocalMember<B> {
         let reader = self.backend().reader();
         while self.is_at_quota() {
             release_ranges(reader, 0);
-            if try_sweep(reader) == Some(false) && self.is_at_quota() {
+            if reader.try_sweep() == Some(false) && self.is_at_quota() {
                 return Err(Status::NO_SPACE);
             }
             tokio::task::yield_now().await;

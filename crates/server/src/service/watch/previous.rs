@@ -3,7 +3,6 @@
 
 use crate::service::call::load;
 use crate::status::Status;
-use driftless_kv::internal::prev_kvs_within;
 use driftless_kv::{Event, KeyValue, Reader};
 use std::vec::IntoIter;
 
@@ -26,7 +25,7 @@ impl<'a> PreviousVersions<'a> {
     /// The previous version of the next event, if it has one.
     pub(super) async fn next(&mut self) -> Result<Option<KeyValue>, Status> {
         if self.read.len() == 0 {
-            let read = prev_kvs_within(self.reader, &mut self.unread, READ_BYTES);
+            let read = self.reader.prev_kvs_within(&mut self.unread, READ_BYTES);
             self.read = load(read).await?.into_iter();
         }
         Ok(self.read.next().flatten())

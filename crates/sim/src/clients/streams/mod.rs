@@ -18,9 +18,8 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::Bytes;
-use driftless_node::internal::lineage;
 use driftless_node::raft::{GroupId, NodeId, Time};
-use driftless_typed::internal::{Caller, ConnectionId, InvalidFrame, KnownHosts, SocketOrder};
+use driftless_typed::{Caller, ConnectionId, InvalidFrame, KnownHosts, SocketOrder};
 use std::collections::BTreeMap;
 
 /// The only address that the last client is given. It leads to host 1 until the faults have ended. From
@@ -249,7 +248,7 @@ impl HostClient {
             return Ok(());
         }
         let host = socket.host;
-        let lineage = lineage(cluster.running(host).node());
+        let lineage = cluster.running(host).node().lineage();
         socket.accept(cluster.now, lineage, || {
             let addresses = client_addresses(cluster, host);
             self.has_empty_greeting |= addresses.is_empty();

@@ -2,9 +2,9 @@
 
 use crate::cluster::Cluster;
 use crate::engine::network::{Process, Replica};
-use driftless_host::internal::{DIRECTORY, Reply, host_of};
+use driftless_host::{DIRECTORY, Reply, host_of};
 use driftless_node::raft::NodeId;
-use driftless_typed::internal::GroupLookup;
+use driftless_typed::GroupLookup;
 use std::collections::BTreeMap;
 
 /// The addresses of all hosts, as far as `host` knows them.

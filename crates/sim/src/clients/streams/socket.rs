@@ -15,10 +15,10 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::{Buf, Bytes, BytesMut};
-use driftless_host::internal::DIRECTORY;
-use driftless_node::internal::Lineage;
+use driftless_host::DIRECTORY;
+use driftless_node::Lineage;
 use driftless_node::raft::{GroupId, NodeId};
-use driftless_typed::internal::{
+use driftless_typed::{
     Acceptor, ConnectionId, GroupLookup, InvalidFrame, Multiplexer, Routing, StreamId, StreamRead,
     route_stream,
 };

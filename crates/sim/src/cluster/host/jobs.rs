@@ -6,7 +6,7 @@ use crate::engine::event::{HostWork, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::erased::Workloads;
 use crate::property::Check;
-use driftless_host::internal::{HostEvent, Job, JobDone, JobKind};
+use driftless_host::{HostEvent, Job, JobDone, JobKind};
 use driftless_node::SnapshotDone;
 use driftless_node::raft::Index;
 

@@ -5,7 +5,7 @@ use crate::engine::event::{HostWork, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::property::Check;
 use crate::report::HostSituation;
-use driftless_host::internal::{IdleRun, LogReport, LogRun, LogTask, MemberResult, NextRun, Slot};
+use driftless_host::{IdleRun, LogReport, LogRun, LogTask, MemberResult, NextRun, Slot};
 use driftless_node::{LogDone, LogJob};
 use std::collections::BTreeSet;
 

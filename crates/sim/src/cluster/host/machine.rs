@@ -4,7 +4,7 @@
 use crate::erased::AnyMachine;
 use crate::random::hash_bytes;
 use bytes::Bytes;
-use driftless_host::internal::{Machine, erased_with};
+use driftless_host::{Machine, erased_with};
 use driftless_node::machine::{
     Batch, Durable, Failure, RestoreError, Snapshot, SnapshotFile, StateMachine, Tick,
 };

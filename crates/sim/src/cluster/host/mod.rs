@@ -8,7 +8,7 @@ mod step;
 
 use crate::cluster::host::machine::{NextMachine, SharedMachine};
 use crate::engine::clock::WorldTime;
-use driftless_host::internal::{DIRECTORY, HostCore, LogPort, LogTask};
+use driftless_host::{DIRECTORY, HostCore, LogPort, LogTask};
 use driftless_node::raft::GroupId;
 use driftless_node::{Node, RequestToken};
 use std::collections::{BTreeMap, BTreeSet};

@@ -9,7 +9,7 @@ use crate::engine::network::Replica;
 use crate::plan::scenario::HostSettings;
 use crate::plan::zone;
 use crate::property::{Breach, Check};
-use driftless_host::internal::{Files, HostCore, LogPort, Settings};
+use driftless_host::{Files, HostCore, LogPort, Settings};
 use driftless_node::log::OpenError;
 use driftless_node::machine::StateMachine;
 use std::any::Any;

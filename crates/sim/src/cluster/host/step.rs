@@ -5,7 +5,7 @@ use crate::cluster::running::Running;
 use crate::engine::clock::wall_clock;
 use crate::engine::network::{Process, Replica};
 use crate::property::Breach;
-use driftless_host::internal::{GroupRecord, HostAction, HostEvent, State, Survey, host_of};
+use driftless_host::{GroupRecord, HostAction, HostEvent, State, Survey, host_of};
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeMap;
 

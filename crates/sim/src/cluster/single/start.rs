@@ -6,8 +6,8 @@ use crate::cluster::single::{GROUP, SingleMember};
 use crate::cluster::start::{Start, StartFailure};
 use crate::erased::AnyWorkload;
 use crate::property::{Breach, Property};
+use driftless_node::Node;
 use driftless_node::SnapshotPort;
-use driftless_node::internal::{enable_comparisons, new_node};
 use driftless_node::log::{OpenError, Opened, SnapshotStore};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::Index;
@@ -37,7 +37,7 @@ impl Cluster<'_> {
         let known = log.known_peers().clone();
         let now = self.now;
         let moment = self.member(id).moment(now);
-        let mut node = new_node(options, identity, recovered, known, &durable, moment)
+        let mut node = Node::new(options, identity, recovered, known, &durable, moment)
             .map_err(|error| self.node_failure(id, &error))?;
         node.set_machine_version(machine.newest_version());
         node.set_frees_space(machine.frees_space);
@@ -49,7 +49,7 @@ impl Cluster<'_> {
             self.invariants.command_requested(&command);
         }
         if self.comparison_interval_us.is_some() {
-            enable_comparisons(&mut node, &mut machine);
+            node.enable_comparisons(&mut machine);
         }
         if self.is_observed() {
             node.record_notes();

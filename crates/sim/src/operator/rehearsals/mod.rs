@@ -13,7 +13,7 @@ use crate::property::{Check, ensure};
 use crate::random::Random;
 use crate::report::HostSituation;
 use crate::standalone::{copy_of, failed};
-use driftless_host::internal::{BackupFile, Command, Files, Import, MemberEvent, restore};
+use driftless_host::{BackupFile, Command, Files, Import, MemberEvent, restore};
 use driftless_node::codec::Versions;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Options};

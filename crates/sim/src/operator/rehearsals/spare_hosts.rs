@@ -4,12 +4,11 @@ use crate::property::Check;
 use crate::random::Random;
 use crate::stall::Stall;
 use crate::standalone::{Launch, Standalone, StandaloneHost, failed};
-use driftless_host::internal::{Command, DIRECTORY, HostAction, HostEvent, MemberEvent, Survey};
-use driftless_node::internal::MemberOptions;
+use driftless_host::{Command, DIRECTORY, HostAction, HostEvent, MemberEvent, Survey};
 use driftless_node::log::Options;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::raft::{GroupId, LogTerms, Moment, NodeId, Time};
-use driftless_node::{ClientRequest, LinkId, RequestToken};
+use driftless_node::{ClientRequest, LinkId, NodeOptions, RequestToken};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often hosts dial again, and conditions are checked.
@@ -49,7 +48,7 @@ impl SpareHosts {
         let process = StandaloneHost::start(Launch {
             disk: disk.clone(),
             log_options: self.log_options.clone(),
-            options: MemberOptions::new(id),
+            options: NodeOptions::new(id),
             adds_itself: false,
             sync_us: 0,
             moment: Moment { now: self.now, random: self.random.draw() },

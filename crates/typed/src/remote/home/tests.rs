@@ -1,11 +1,11 @@
 //! Both kinds of client, at addresses whose clusters change.
 
 use crate::error::unavailable;
-use crate::internal::{Acceptor, ConnectionId, KnownHosts, Multiplexer, SocketOrder, StreamRead};
 use crate::remote::link::Link;
 use crate::remote::wire::{ClusterIdentity, Welcome, welcome_frame};
+use crate::{Acceptor, ConnectionId, KnownHosts, Multiplexer, SocketOrder, StreamRead};
+use driftless_node::Lineage;
 use driftless_node::codec::BootstrapId;
-use driftless_node::internal::Lineage;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use std::collections::BTreeMap;
 

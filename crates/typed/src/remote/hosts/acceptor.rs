@@ -3,7 +3,7 @@
 use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer, Roster, StreamId};
 use crate::error::CallError;
 use crate::remote::wire::refusal_frame;
-use driftless_node::internal::Lineage;
+use driftless_node::Lineage;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeMap;
 

@@ -21,9 +21,8 @@ use crate::error::{CallError, command_error, read_error, unavailable};
 use crate::feed::{Cursor, Delivery};
 use bytes::{Bytes, BytesMut};
 use driftless_node::codec::{Version, Versions};
-use driftless_node::internal::Lineage;
 use driftless_node::raft::{NodeId, Time};
-use driftless_node::{MemberKind, Members, RequestError};
+use driftless_node::{Lineage, MemberKind, Members, RequestError};
 use slab::Slab;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -53,7 +52,7 @@ pub trait PortMember {
     fn announced(&self, member: NodeId) -> Option<ClientAddress>;
     /// The address at which clients reach this member, given its peer address.
     fn client_address(&self, peer_address: &str) -> String;
-    /// Calls [`admit`](crate::internal::admit).
+    /// Calls [`admit`](crate::admit).
     fn admit(&self, command: Bytes, origin: Origin) -> Result<Admitted, CallError>;
     /// Calls [`Reader::cursor`](crate::Reader::cursor).
     fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor;

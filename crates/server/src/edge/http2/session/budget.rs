@@ -10,7 +10,6 @@ use crate::edge::work::{Answer, Work};
 use crate::service::Services;
 use crate::service::budget::{CHECK_INTERVAL, Charge, Kind, STALLED_CHECKS, UNCOUNTED_BYTES};
 use crate::status::Code;
-use driftless_http2::internal::check_unread;
 use driftless_http2::{ErrorCode, StreamKey};
 use std::pin::Pin;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -120,7 +119,7 @@ where
     }
 
     fn check_reads(&mut self) {
-        for (key, checks) in check_unread(&mut self.connection) {
+        for (key, checks) in self.connection.check_unread() {
             let Some(kind) = self.slots[key].droppable_for else { continue };
             self.holdings.is_waiting = true;
             if checks >= STALLED_CHECKS && self.services.budget().is_needed(kind) {

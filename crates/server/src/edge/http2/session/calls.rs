@@ -13,7 +13,6 @@ use crate::status::{Code, Status};
 use bytes::Bytes;
 use driftless_http2::grpc::{Encoding, MessageFormat, UnaryBody};
 use driftless_http2::hpack::ResponseField;
-use driftless_http2::internal::is_unused;
 use driftless_http2::{HttpMethod, RequestHead, ResponseEnd, StreamKey};
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -137,7 +136,7 @@ where
 
     fn grant_windows(&mut self) {
         // While memory is short, each connection sends one large request at a time.
-        while (is_unused(&self.window_budget)
+        while (self.window_budget.is_unused()
             || !self.services.budget().is_full(budget::Kind::Request))
             && let Some((key, bytes)) = self.window_budget.grant_next()
         {

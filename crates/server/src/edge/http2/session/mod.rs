@@ -21,7 +21,6 @@ use crate::edge::limits::ConnectionLimits;
 use crate::edge::work::{Answer, Work};
 use crate::service::Services;
 use budget::Holdings;
-use driftless_http2::internal::allowing_cancellations;
 use driftless_http2::{Connection, ConnectionError, Event, Limits, WindowBudget, WokenCalls};
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -128,7 +127,7 @@ where
             io,
             services,
             answer,
-            connection: allowing_cancellations(Connection::new(protocol_limits)),
+            connection: Connection::new(protocol_limits).allowing_cancellations(),
             timeouts: Timeouts::new(&limits, &woken_calls),
             limits,
             slots: Vec::new(),

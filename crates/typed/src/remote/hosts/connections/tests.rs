@@ -1,12 +1,12 @@
 //! The links of groups in generated networks: with load balancers, unreachable addresses and a silent host.
 
 use crate::error::unavailable;
-use crate::internal::{
-    Acceptor, ConnectionId, KnownHosts, Multiplexer, SocketOrder, StreamId, StreamRead, redirection,
-};
 use crate::remote::link::Link;
 use crate::remote::wire::{Welcome, welcome_frame};
-use driftless_node::internal::Lineage;
+use crate::{
+    Acceptor, ConnectionId, KnownHosts, Multiplexer, SocketOrder, StreamId, StreamRead, redirection,
+};
+use driftless_node::Lineage;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use fastrand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
