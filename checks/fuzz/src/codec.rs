@@ -8,7 +8,7 @@ use driftless_codec::record::{
     Content, EntryHead, Head, HeadContent, RECORD_ALIGNMENT, Salt, Stamp, State, encode,
     head_len_claimed,
 };
-use driftless_codec::{Entry, EntryKind, PeerMessage};
+use driftless_codec::{Entry, EntryKind, PeerFrame};
 
 const SEGMENT: u64 = 4;
 
@@ -30,10 +30,6 @@ pub fn peer_frame(input: &[u8]) {
         && reply.machine_version.is_none()
     {
         return;
-    }
-    if let Ok((group, message)) = PeerMessage::decode(frame.clone()) {
-        let encoded: Bytes = message.encode(group).concat().into();
-        assert_eq!(PeerMessage::decode(encoded), Ok((group, message)));
     }
     if let Ok((group, frame)) = PeerFrame::decode(&frame) {
         let encoded: Bytes = frame.encode(group).concat().into();

@@ -2,7 +2,7 @@
 
 use crate::envelope::node_id;
 use crate::rules::Rules;
-use driftless_raft::{DriverInput, Input, Raft, Restored, Time, inform};
+use driftless_raft::{Effects, Input, Moment, Raft, Restored, Time};
 
 /// The driver that a search imitates. Each profile adds to the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -15,6 +15,12 @@ pub(crate) enum Profile {
     Quiescing,
     /// A node on a host of many groups: it reports its connections.
     Host,
+}
+
+/// Passes an input that [only informs](Input::only_informs) the member, at any time.
+pub(crate) fn inform(raft: &mut Raft, input: Input) {
+    assert!(input.only_informs(), "the effects of this input would be lost");
+    raft.step(Moment { now: Time(0), random: 0 }, input, &mut Effects::new());
 }
 
 impl Profile {
@@ -44,7 +50,7 @@ impl Profile {
     pub(crate) fn start(self, rules: &Rules, id: usize, disk: &Restored) -> Raft {
         let mut raft = rules.start(id, disk);
         if self != Self::Plain {
-            inform(&mut raft, DriverInput::AllowForRetransmissions);
+            inform(&mut raft, Input::AllowForRetransmissions);
         }
         if self.quiesces() {
             let config = raft.state_mut().config;
@@ -57,7 +63,7 @@ impl Profile {
     pub(crate) fn report_links(self, rules: &Rules, id: usize, size: usize, raft: &mut Raft) {
         if self == Self::Host {
             let peers = (0..size).filter(|&peer| peer != id && rules.are_linked(id, peer));
-            inform(raft, DriverInput::Connected(peers.map(node_id).collect()));
+            inform(raft, Input::Connected(peers.map(node_id).collect()));
         }
     }
 

@@ -54,7 +54,8 @@ pub(crate) fn put_answer(out: &mut BytesMut, answer: Result<Index, ChangeRefusal
         Err(ChangeRefusal::NotLeader { leader: None }) => (1, 0),
         Err(ChangeRefusal::NotLeader { leader: Some(leader) }) => (2, leader.0),
         Err(ChangeRefusal::Transferring { to }) => (3, to.0),
-        Err(ChangeRefusal::TermNotCommitted) => (4, 0),
+        // Members of 0.1.7 know only the first of these. They repeat the change after it.
+        Err(ChangeRefusal::TermNotCommitted | ChangeRefusal::AwaitsAnswers) => (4, 0),
         Err(ChangeRefusal::ChangeOpen { at }) => (5, at.0),
         Err(ChangeRefusal::AlreadyMember(id)) => (6, id.0),
         Err(ChangeRefusal::NotMember(id)) => (7, id.0),

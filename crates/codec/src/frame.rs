@@ -19,7 +19,9 @@ pub use crate::hello::{BootHistory, DiskId, DiskOrigin, Hello, HelloRefusal, Hel
 pub use crate::leader_requests::{LeaderReply, LeaderRequestRefusal};
 pub use crate::repair_reply::RepairReply;
 
+use crate::announcements::{ApplyProbe, Fitness, SnapshotClaim};
 use crate::append::runs_of;
+use crate::bootstrap_id::BootstrapId;
 use crate::entry::{Entry, EntryKind};
 use crate::wire::DecodeError;
 use bytes::Bytes;
@@ -95,7 +97,7 @@ impl ForwardRefusal {
     }
 }
 
-/// The content of a frame.
+/// A message from one member to another. These frames have the kinds 1 to 17, and those of hosts begin at 128.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerFrame {
     /// The first frame on every connection.
@@ -126,8 +128,7 @@ pub enum PeerFrame {
     ForwardRefused {
         /// The reason.
         refusal: ForwardRefusal,
-        /// The sequence numbers of the refused commands. If there are none and the disk is
-        /// full, a follower has discarded entries that the receiver sent to it.
+        /// The sequence numbers of the refused commands.
         sequences: Vec<u64>,
     },
     /// A chunk of a snapshot.
@@ -171,7 +172,7 @@ pub enum PeerFrame {
         /// of the new members is reachable.
         forced: bool,
     },
-    /// The result of a membership change. A few request numbers are reserved (`peer_message.rs`).
+    /// The result of a membership change. A few request numbers are reserved (`carried.rs`).
     ChangeAnswer {
         /// The request.
         request: u64,
@@ -227,6 +228,20 @@ pub enum PeerFrame {
         /// The number of each request, and the reply.
         replies: Vec<(u64, LeaderReply)>,
     },
+    /// A leader with a slow batch looks for a successor.
+    ApplyProbe(ApplyProbe),
+    /// The sender announces its place in the queue for saving snapshots.
+    SnapshotClaim(SnapshotClaim),
+    /// The sender's disk is full, so it may have discarded entries of the receiver.
+    DiskFull,
+    /// The sender says how well it would lead. That holds until its next such message, or its next link.
+    Fitness(Fitness),
+    /// The sender tells its bootstrap ID to a member that has none yet. It precedes the sender's data on each link.
+    Bootstrap(BootstrapId),
+    /// The sender asks whether the receiver's process still runs.
+    Ping(u64),
+    /// The answer to the ping with this number.
+    Pong(u64),
 }
 
 impl PeerFrame {

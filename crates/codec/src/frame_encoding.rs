@@ -160,6 +160,13 @@ impl PeerFrame {
                 encode_replies(parts, replies);
                 17
             }
+            Self::ApplyProbe(_)
+            | Self::SnapshotClaim(_)
+            | Self::DiskFull
+            | Self::Fitness(_)
+            | Self::Bootstrap(_)
+            | Self::Ping(_)
+            | Self::Pong(_) => self.carrier().encode_body(parts),
         }
     }
 
@@ -170,15 +177,13 @@ impl PeerFrame {
 
     /// Decodes a frame that the caller does not keep. This saves sharing its buffer.
     pub fn decode_owned(frame: Bytes) -> Result<(GroupId, Self), FrameError> {
-        decode_frame(frame, Self::decode_body)
+        decode_frame(frame, |kind, announced, body| {
+            Self::decode_body(kind, announced, body).map(Self::unwrap_carried)
+        })
     }
 
     /// `announced` is the version in the header.
-    pub(crate) fn decode_body(
-        kind: u8,
-        announced: Version,
-        reader: &mut Reader,
-    ) -> Result<Self, DecodeError> {
+    fn decode_body(kind: u8, announced: Version, reader: &mut Reader) -> Result<Self, DecodeError> {
         Ok(match kind {
             1 => Self::Hello(Hello { version: announced, ..Hello::decode(reader)? }),
             2 => Self::HelloReply(HelloReply { version: announced, ..HelloReply::decode(reader)? }),

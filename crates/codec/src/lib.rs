@@ -4,8 +4,10 @@
 
 #![forbid(unsafe_code)]
 
+mod announcements;
 mod append;
 mod bootstrap_id;
+mod carried;
 mod change;
 pub mod entries;
 pub mod entry;
@@ -20,12 +22,12 @@ mod lookup;
 pub mod membership;
 mod message;
 mod peer_address;
-mod peer_message;
 pub mod record;
 mod repair_reply;
 mod version;
 pub mod wire;
 
+pub use announcements::{ApplyProbe, Fitness, SnapshotClaim};
 pub use bootstrap_id::BootstrapId;
 pub use bootstrap_id::{is_successor_address, successor_address};
 pub use bytes::Bytes;
@@ -36,5 +38,4 @@ pub use founders::Founders;
 pub use frame::PeerFrame;
 pub use host_frame::{HostFrame, HostHeartbeat};
 pub use peer_address::{ADDRESS_BYTES_MAX, PeerAddress};
-pub use peer_message::{ApplyProbe, Fitness, PeerMessage, SnapshotClaim};
 pub use version::{Version, Versions};

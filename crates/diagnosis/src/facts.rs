@@ -257,3 +257,8 @@ pub struct Election {
     /// Why there was an election, such as `the connection to n1 was lost`.
     pub reason: String,
 }
+
+/// The form in which [`Store::differing`] lists a member that is not compared. Members of 0.1.7 exchange it.
+pub fn not_compared(id: &str) -> String {
+    format!("{id}?")
+}

@@ -19,9 +19,7 @@ mod report;
 mod verdict;
 
 pub use facts::*;
-pub use judge::judge_with;
 pub use judge::{Refusal, duration, judge, may_stop};
-pub use migration::{Program, Programs, StatusPage};
+pub use migration::{Program, Programs};
 pub use report::*;
-pub use verdict::kind::{ProblemKind, not_compared};
 pub use verdict::*;

@@ -1,6 +1,5 @@
 //! The program at the address of each member during a migration from etcd or a rollback.
 
-use crate::StatusReport;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -24,25 +23,3 @@ pub enum Program {
 
 /// The programs by the IDs of members. A member at whose address nothing has answered is missing.
 pub type Programs = BTreeMap<String, Program>;
-
-/// The page `/status` of a member: its report, with the fields that were added after 0.1.3.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct StatusPage {
-    /// The fields that all releases know.
-    #[serde(flatten)]
-    pub report: StatusReport,
-    /// The programs that this member has found at the peer ports.
-    #[serde(default)]
-    pub programs: Programs,
-    /// The IDs of the members that the cluster has removed; `None` before release 0.1.5.
-    #[serde(default)]
-    pub removed: Option<Vec<String>>,
-}
-
-impl StatusPage {
-    /// A page with these fields.
-    pub fn new(report: StatusReport, programs: Programs) -> Self {
-        Self { report, programs, removed: None }
-    }
-}

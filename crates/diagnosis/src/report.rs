@@ -1,6 +1,6 @@
 //! A cluster as one observer sees it.
 
-use crate::{Contact, Election, Facts, Verdict};
+use crate::{Contact, Election, Facts, Programs, Verdict};
 use serde::{Deserialize, Serialize};
 
 /// The page `/status` of a member.
@@ -22,6 +22,10 @@ pub struct StatusReport {
     /// The last hour, the oldest first. Only with `/status?since=MS`: the points after that time.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub history: Vec<Point>,
+    /// The programs that this member has found at the peer ports.
+    pub programs: Programs,
+    /// The IDs of the members that the cluster has removed. `None` if this member waits with the data of etcd.
+    pub removed: Option<Vec<String>>,
 }
 
 /// A member, and what an observer knows of it.

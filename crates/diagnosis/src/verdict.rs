@@ -1,9 +1,6 @@
 //! The verdict, and the causes that it can name.
 
-pub(crate) mod kind;
-
-use serde::ser::SerializeStruct as _;
-use serde::{Deserialize, Serialize, Serializer};
+use serde::{Deserialize, Serialize};
 
 /// The state of a cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,9 +30,9 @@ pub enum State {
 }
 
 /// Something that is wrong.
-#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// Its kind. For a kind that was added after 0.1.3, this is `Unknown`, and the anchor of the link names it.
+    /// Its kind.
     pub cause: Cause,
     /// The name of the member, or its ID if it has none. `None` if it concerns the whole cluster.
     pub member: Option<String>,
@@ -48,7 +45,7 @@ pub struct Problem {
 }
 
 /// The kinds of problem, the most serious first.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Cause {
     /// The state of a member differs from that of the others.
@@ -91,9 +88,17 @@ pub enum Cause {
     Certificate,
     /// The members run different versions.
     MixedVersions,
-    /// A cause that a later version knows.
-    #[serde(other)]
-    Unknown,
+    /// A member waits with the data of etcd.
+    Waiting,
+    /// A member runs etcd, which has no majority.
+    RunsEtcd,
+    /// A member runs Driftless, but a majority runs etcd.
+    BesideEtcd,
+    /// A member applies the log, but takes no part in the comparisons.
+    NotCompared,
+    /// The name of a cause that only a later version knows.
+    #[serde(untagged)]
+    Unknown(String),
 }
 
 /// The page of the manual that has a section for each cause.
@@ -112,7 +117,7 @@ impl State {
 
 impl Cause {
     /// Its name in JSON and in metrics, and the anchor of its section in the [`MANUAL`].
-    pub fn name(self) -> &'static str {
+    pub fn name(&self) -> &str {
         match self {
             Self::Differs => "differs",
             Self::Down => "down",
@@ -134,20 +139,29 @@ impl Cause {
             Self::Failing => "failing",
             Self::Unstable => "unstable",
             Self::OtherCluster => "other-cluster",
-            Self::Unknown => "unknown",
+            Self::Waiting => "waiting",
+            Self::RunsEtcd => "runs-etcd",
+            Self::BesideEtcd => "beside-etcd",
+            Self::NotCompared => "not-compared",
+            Self::Unknown(name) => name,
         }
+    }
+
+    /// Whether the member runs, but not as a part of the cluster that is judged.
+    pub fn is_apart(&self) -> bool {
+        self.is_migration() || *self == Self::OtherCluster
+    }
+
+    /// Whether the member is on the other side of a migration or a rollback.
+    pub(crate) fn is_migration(&self) -> bool {
+        matches!(self, Self::Waiting | Self::RunsEtcd | Self::BesideEtcd)
     }
 }
 
-impl Serialize for Problem {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut fields = serializer.serialize_struct("Problem", 5)?;
-        fields.serialize_field("cause", self.name())?;
-        fields.serialize_field("member", &self.member)?;
-        fields.serialize_field("text", &self.text)?;
-        fields.serialize_field("remedy", &self.remedy)?;
-        fields.serialize_field("link", &self.link)?;
-        fields.end()
+impl Problem {
+    pub(crate) fn new(cause: Cause, member: Option<&str>, text: String, remedy: String) -> Self {
+        let link = format!("{MANUAL}#{}", cause.name());
+        Self { cause, member: member.map(str::to_owned), text, remedy, link }
     }
 }
 
@@ -158,7 +172,7 @@ impl Verdict {
         let remedy = "Check the endpoints. If the members were meant to be one cluster, stop the \
                       clients, and compare their --initial-cluster.";
         self.problems.push(Problem::new(Cause::OtherCluster, None, text, remedy.to_owned()));
-        self.problems.sort_by_key(|problem| problem.cause);
+        self.problems.sort_by_key(|problem| problem.cause.clone());
         if self.state == State::Healthy {
             self.state = State::Degraded;
         }

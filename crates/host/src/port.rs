@@ -116,6 +116,8 @@ pub enum HostAction {
     Close(LinkId),
     /// Keep a connection to this host open, at this address.
     Dial(NodeId, String),
+    /// See [`Action::LookUp`].
+    LookUp(NodeId, String),
     /// Stop dialling this host.
     HangUp(NodeId),
     /// A member of this group has started. The value is the reader of its state machine.

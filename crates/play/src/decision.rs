@@ -263,7 +263,9 @@ fn change_refusal(reason: ChangeRefusal) -> Value {
     let (kind, server) = match reason {
         ChangeRefusal::NotLeader { leader } => ("notLeader", leader),
         ChangeRefusal::Transferring { to } => ("transferring", Some(to)),
-        ChangeRefusal::TermNotCommitted => ("termNotCommitted", None),
+        ChangeRefusal::TermNotCommitted | ChangeRefusal::AwaitsAnswers => {
+            ("termNotCommitted", None)
+        }
         ChangeRefusal::ChangeOpen { .. } => ("changeOpen", None),
         ChangeRefusal::AlreadyMember(id) => ("alreadyMember", Some(id)),
         ChangeRefusal::NotMember(id) => ("notMember", Some(id)),

@@ -60,9 +60,10 @@ pub enum ChangeRefusal {
         /// The transfer target.
         to: NodeId,
     },
-    /// The leader has not committed an entry of its own term yet, or its followers have not answered
-    /// since a quiescence. Retry soon.
+    /// The leader has not committed an entry of its own term yet. Retry soon.
     TermNotCommitted,
+    /// The followers have not answered since a quiescence, but still have time to do so. Retry soon.
+    AwaitsAnswers,
     /// Another change is not finished. Retry when it is.
     ChangeOpen {
         /// The index of its entry.
@@ -210,7 +211,8 @@ impl fmt::Display for ChangeRefusal {
             Self::Transferring { to } => {
                 write!(f, "leadership is being transferred to member {to}")
             }
-            Self::TermNotCommitted => write!(
+            // A peer gets the second refusal as the first one.
+            Self::TermNotCommitted | Self::AwaitsAnswers => write!(
                 f,
                 "no entry of the current term is committed yet, or the followers have not answered \
                  since a quiescence; try again soon"

@@ -3,7 +3,8 @@
 use crate::change::Change;
 use crate::message::Message;
 pub use crate::message::SnapshotOutcome;
-use crate::types::{Index, NodeId, Position, ReadId, Term, Ticket, Time, Zone};
+use crate::types::{Index, NodeId, Position, Promotion, ReadId, Term, Ticket, Time, Zone};
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 /// An event that the driver reports to a member. The driver reports them one by one.
@@ -169,4 +170,39 @@ pub enum Input {
     Forwarded,
     /// Start an election now, as if the election timeout had passed.
     Campaign,
+
+    // The remaining inputs only inform the member.
+    /// The peers that the driver can send to. A leader quiesces without the others, so the driver must end the
+    /// quiescence when it reaches one of them.
+    Connected(BTreeSet<NodeId>),
+    /// The peers whose programs are too old to apply the log. They are about to stop, so only a forced change
+    /// promotes them.
+    TooOld(BTreeSet<NodeId>),
+    /// The learners that a leader promotes by itself.
+    Promotion(Promotion),
+    /// The order in which this leader prefers its successors, if it steps down without a named target.
+    Successors(Vec<NodeId>),
+    /// This leader steps down with the next [`Wake`](Self::Wake). It may be elected again.
+    Resign,
+    /// The driver uses TCP, which doubles its pause after each lost packet. A connection can therefore be silent for
+    /// twice as long as packets were lost, and a leader waits for a second election timeout unless it has ended.
+    AllowForRetransmissions,
+    /// The next step writes a record, which contains the commit index.
+    WriteHardState,
+}
+
+impl Input {
+    /// Whether the step with this input has no effects, and changes only what later steps decide.
+    pub fn only_informs(&self) -> bool {
+        matches!(
+            self,
+            Self::Connected(_)
+                | Self::TooOld(_)
+                | Self::Promotion(_)
+                | Self::Successors(_)
+                | Self::Resign
+                | Self::AllowForRetransmissions
+                | Self::WriteHardState
+        )
+    }
 }

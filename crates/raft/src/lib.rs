@@ -121,7 +121,6 @@ pub mod change;
 mod commit;
 mod context;
 mod display;
-mod driver_input;
 pub mod effect;
 pub mod input;
 mod learner_rounds;
@@ -149,7 +148,6 @@ mod witnesses;
 mod zones;
 
 pub use change::{Change, ChangeRefusal};
-pub use driver_input::{DriverInput, inform};
 pub use effect::{
     Effect, Effects, Persist, ReadRefusal, Refusal, Role, Source, TransferOutcome, TransferRefusal,
 };

@@ -70,14 +70,15 @@ impl Raft {
     pub fn step(&mut self, moment: Moment, input: Input, effects: &mut Effects) {
         let context = &mut Context { moment, effects };
         let before = self.leader_view();
+        let only_informs = input.only_informs();
         let only_replicates = matches!(input, Input::Sent { .. });
-        if self.role.wakes_up_for(&input) {
+        if !only_informs && self.role.wakes_up_for(&input) {
             self.role.wake_up(&self.server.config, moment);
         }
         if let Err(reason) = self.handle(context, input) {
             self.role.step_down(&self.server, context, reason);
         }
-        if !only_replicates {
+        if !only_informs && !only_replicates {
             self.finish(context, before);
         }
     }
@@ -102,6 +103,15 @@ impl Raft {
             (_, Input::SnapshotSent { to, term, outcome }) => {
                 self.snapshot_reported(context, term, to, DelegateReport::Ended(outcome));
             }
+
+            // Inputs that only inform a server.
+            (_, Input::Connected(peers)) => server.connected = Some(peers),
+            (_, Input::TooOld(peers)) => server.too_old = peers,
+            (_, Input::Promotion(promotion)) => server.config.promotion = promotion,
+            (_, Input::AllowForRetransmissions) => {
+                server.retransmission_us = server.config.election_timeout_us;
+            }
+            (_, Input::WriteHardState) => server.outbox.write_hard_state(),
 
             // Inputs for all servers that have a further consequence on a leader.
             (_, Input::Persisted { ticket }) => {
@@ -153,6 +163,8 @@ impl Raft {
             (Leader(leader), Input::Unreadable { to, term }) if term == current_term => {
                 leader.unreadable(to);
             }
+            (Leader(leader), Input::Successors(order)) => leader.successors = order,
+            (Leader(leader), Input::Resign) => leader.resigns = true,
 
             // The other roles refuse or ignore the inputs for leaders.
             (_, Input::Propose { .. }) => {
@@ -169,6 +181,8 @@ impl Raft {
                 Input::PromoteWhenReady { .. }
                 | Input::Sent { .. }
                 | Input::Unreadable { .. }
+                | Input::Successors(_)
+                | Input::Resign
                 | Input::Forwarded,
             ) => {}
         }

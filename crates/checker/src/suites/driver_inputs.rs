@@ -1,36 +1,37 @@
-//! Suite I: a small search after each [`DriverInput`].
+//! Suite I: a small search after each [`Input`] that only informs a member.
 
 use super::expect::{STATES_MAX, holds_so_far};
-use crate::profile::Profile;
+use crate::profile::{Profile, inform};
 use crate::scenes::membership::{after_change, with_changes};
 use crate::scenes::nodes::{idle, rules};
 use crate::{Action, Bounds, Limits, Rules, State, search};
-use driftless_raft::{Change, DriverInput, NodeId, Promotion, inform};
+use driftless_raft::{Change, Input, NodeId, Promotion};
 
 const HEARTBEAT: Bounds = Bounds { term_max: 2, heartbeats: 1, ..Bounds::NOTHING };
 
-/// A scene in which `input` matters to the leader S1. A new input needs a scene here, and a test below.
-fn scene_for(input: &DriverInput) -> State {
+/// A scene in which `input` matters to the leader S1. A new input of this kind needs a scene here, and a test below.
+fn scene_for(input: &Input) -> State {
     match input {
-        DriverInput::Connected(_) => {
+        Input::Connected(_) => {
             let without_s3 = Rules { links: vec![(0, 1)], ..rules() };
             let bounds = Bounds { proposals: 1, heartbeats: 2, clock_steps: 1, ..HEARTBEAT };
             idle(Profile::Quiescing, bounds, without_s3)
         }
-        DriverInput::TooOld(_) => informed(with_learner(), DriverInput::Promotion(Promotion::All)),
-        DriverInput::Promotion(_) => with_learner(),
-        DriverInput::Successors(_) => {
+        Input::TooOld(_) => informed(with_learner(), Input::Promotion(Promotion::All)),
+        Input::Promotion(_) => with_learner(),
+        Input::Successors(_) => {
             // The ranks show in the coverage which member is elected.
             let ranked = Rules { election_ranks: vec![2, 1, 0], ..rules() };
-            informed(idle(Profile::Node, HEARTBEAT, ranked), DriverInput::Resign)
+            informed(idle(Profile::Node, HEARTBEAT, ranked), Input::Resign)
         }
-        DriverInput::Resign => idle(Profile::Node, Bounds { reads: 1, ..HEARTBEAT }, rules()),
-        DriverInput::AllowForRetransmissions => {
+        Input::Resign => idle(Profile::Node, Bounds { reads: 1, ..HEARTBEAT }, rules()),
+        Input::AllowForRetransmissions => {
             idle(Profile::Plain, Bounds { clock_steps: 1, ..HEARTBEAT }, rules())
         }
-        DriverInput::WriteHardState => {
+        Input::WriteHardState => {
             State::with_leader(3, 0, Bounds { crashes: 1, ..HEARTBEAT }, Rules::default())
         }
+        _ => panic!("{input:?} has no scene"),
     }
 }
 
@@ -46,13 +47,13 @@ fn with_learner() -> State {
     })
 }
 
-fn informed(mut state: State, input: DriverInput) -> State {
+fn informed(mut state: State, input: Input) -> State {
     state.alter(0, |member| inform(&mut member.raft, input));
     state
 }
 
 /// Asserts that no invariant is violated after `input`, and that the input has changed what can happen.
-fn holds_after(input: DriverInput) {
+fn holds_after(input: Input) {
     let name = format!("{input:?}");
     let reachable = |state: &State| {
         let report = search(state, Limits::states(STATES_MAX));
@@ -67,35 +68,35 @@ fn holds_after(input: DriverInput) {
 
 #[test]
 fn a_leader_knows_its_connections() {
-    holds_after(DriverInput::Connected([NodeId(2)].into()));
+    holds_after(Input::Connected([NodeId(2)].into()));
 }
 
 #[test]
 fn a_learner_is_too_old() {
-    holds_after(DriverInput::TooOld([NodeId(3)].into()));
+    holds_after(Input::TooOld([NodeId(3)].into()));
 }
 
 #[test]
 fn a_leader_promotes_by_itself() {
-    holds_after(DriverInput::Promotion(Promotion::All));
+    holds_after(Input::Promotion(Promotion::All));
 }
 
 #[test]
 fn a_leader_prefers_a_successor() {
-    holds_after(DriverInput::Successors(vec![NodeId(3), NodeId(2)]));
+    holds_after(Input::Successors(vec![NodeId(3), NodeId(2)]));
 }
 
 #[test]
 fn a_leader_resigns() {
-    holds_after(DriverInput::Resign);
+    holds_after(Input::Resign);
 }
 
 #[test]
 fn a_leader_allows_for_retransmissions() {
-    holds_after(DriverInput::AllowForRetransmissions);
+    holds_after(Input::AllowForRetransmissions);
 }
 
 #[test]
 fn a_leader_writes_its_commit_index() {
-    holds_after(DriverInput::WriteHardState);
+    holds_after(Input::WriteHardState);
 }

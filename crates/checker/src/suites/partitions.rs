@@ -13,9 +13,10 @@ use super::mutations::print_row;
 use super::random::Random;
 use crate::disk;
 use crate::envelope::node_id;
+use crate::profile::inform;
 use driftless_raft::{
-    Config, DriverInput, Effect, Effects, Input, Membership, Memberships, Message, Moment, NodeId,
-    Raft, Restored, Role, Term, TermRange, Time, inform,
+    Config, Effect, Effects, Input, Membership, Memberships, Message, Moment, NodeId, Raft,
+    Restored, Role, Term, TermRange, Time,
 };
 use std::collections::BTreeMap;
 
@@ -103,7 +104,7 @@ impl Network {
             let mut raft = Raft::new(config, disk.clone(), moment).expect("a sound disk");
             // With an even seed, the members are configured as in a node.
             if seed.is_multiple_of(2) {
-                inform(&mut raft, DriverInput::AllowForRetransmissions);
+                inform(&mut raft, Input::AllowForRetransmissions);
             }
             raft
         };

@@ -9,7 +9,7 @@ use super::random::Random;
 use crate::coverage::Coverage;
 use crate::envelope::{member_index, node_id};
 use crate::invariants;
-use crate::profile::Profile;
+use crate::profile::{Profile, inform};
 use crate::search::{Counterexample, Step};
 use crate::situations::{
     CHANGED, COMMITTED, COMMITTED_EARLY, COMMITTED_OLD, COMPACTED, DELEGATED, INSTALLED,
@@ -18,9 +18,7 @@ use crate::situations::{
 };
 use crate::violation::{Check, catch};
 use crate::{Action, Bounds, ClockStep, NEW_DISK, Rules, State};
-use driftless_raft::{
-    Change, DriverInput, Effects, Input, Message, Moment, Raft, Role, SnapshotOutcome, inform,
-};
+use driftless_raft::{Change, Effects, Input, Message, Moment, Raft, Role, SnapshotOutcome};
 
 const MEMBERS: usize = 5;
 /// The maximum number of messages in flight. Others are lost.
@@ -261,7 +259,7 @@ fn other_input(state: &mut State, random: &mut Random, coverage: &mut Coverage) 
         }
         11 if state.profile.quiesces() => Input::Forwarded,
         12 if state.profile == Profile::Host => {
-            state.alter(id, |member| inform(&mut member.raft, DriverInput::WriteHardState));
+            state.alter(id, |member| inform(&mut member.raft, Input::WriteHardState));
             Input::Wake
         }
         13 if state.profile == Profile::Host => {

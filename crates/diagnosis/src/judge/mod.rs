@@ -18,18 +18,14 @@ mod upkeep;
 
 pub use quorum::{Refusal, may_stop};
 
-use crate::{Cause, Facts, Link, Member, Problem, ProblemKind, Programs, State, Verdict};
+use crate::{Cause, Facts, Link, Member, Problem, Programs, State, Verdict};
 
 /// Facts are exchanged each second, and pass through the leader. Older ones are not used.
 const FRESH_MS: u64 = 3_500;
 
 /// The verdict for these members. Also sets their `is_working`, `lag` and `last_contact_ms`.
-pub fn judge(members: &mut [Member]) -> Verdict {
-    judge_with(members, &Programs::new())
-}
-
-/// Derives the verdict for an observer that knows the program at each member's address.
-pub fn judge_with(members: &mut [Member], programs: &Programs) -> Verdict {
+/// `programs` has what the observer knows of the program at each member's address.
+pub fn judge(members: &mut [Member], programs: &Programs) -> Verdict {
     let mut case = Case { members, programs, findings: Vec::new() };
     case.sides();
     case.differing();
@@ -64,7 +60,7 @@ struct Case<'a> {
 }
 
 struct Finding<'a> {
-    kind: ProblemKind,
+    cause: Cause,
     member: Option<&'a Member>,
     text: String,
     remedy: String,
@@ -83,31 +79,25 @@ impl Member {
 }
 
 impl<'a> Case<'a> {
-    fn add(
-        &mut self,
-        kind: impl Into<ProblemKind>,
-        member: Option<&'a Member>,
-        text: String,
-        remedy: &str,
-    ) {
-        self.findings.push(Finding { kind: kind.into(), member, text, remedy: remedy.to_owned() });
+    fn add(&mut self, cause: Cause, member: Option<&'a Member>, text: String, remedy: &str) {
+        self.findings.push(Finding { cause, member, text, remedy: remedy.to_owned() });
     }
 
     /// The kinds of problem that were found for the member.
-    fn kinds_of(&self, member: &Member) -> impl Iterator<Item = ProblemKind> {
+    fn causes_of(&self, member: &Member) -> impl Iterator<Item = &Cause> {
         let is_its = |it: &&Finding<'_>| it.member.is_some_and(|found| found.id == member.id);
-        self.findings.iter().filter(is_its).map(|it| it.kind)
+        self.findings.iter().filter(is_its).map(|it| &it.cause)
     }
 
     /// Whether one of these causes was found for the member.
     fn has(&self, member: &Member, causes: &[Cause]) -> bool {
-        self.kinds_of(member).any(|kind| kind.is_among(causes))
+        self.causes_of(member).any(|cause| causes.contains(cause))
     }
 
     /// Whether it runs, on the side that is judged.
     fn runs(&self, member: &Member) -> bool {
         !self.has(member, &[Cause::Down, Cause::Hung])
-            && !self.kinds_of(member).any(ProblemKind::is_apart)
+            && !self.causes_of(member).any(Cause::is_apart)
     }
 
     /// The members that run and have reported recently.
@@ -159,7 +149,7 @@ impl<'a> Case<'a> {
             };
             Some(committed.saturating_sub(facts.log.applied))
         });
-        let has_other_log = self.kinds_of(member).any(ProblemKind::is_apart);
+        let has_other_log = self.causes_of(member).any(Cause::is_apart);
         (lag.filter(|_| !member.is_witness && !has_other_log), heard.min().filter(|_| !leads))
     }
 
@@ -173,7 +163,7 @@ impl<'a> Case<'a> {
         let unseen = self.unseen_majority();
         let outage = self.outage().filter(|_| unseen.is_none());
         let absences = [Cause::Differs, Cause::Down, Cause::Hung, Cause::CutOff];
-        let has_absent = self.findings.iter().any(|it| it.kind.is_among(&absences))
+        let has_absent = self.findings.iter().any(|it| absences.contains(&it.cause))
             || self.members.iter().any(|it| !self.runs(it));
         if !self.leader_known() && !has_absent {
             let text = "The members run, but have elected no leader.".to_owned();
@@ -198,11 +188,11 @@ impl<'a> Case<'a> {
             1 => format!("{cluster} survives the failure of 1{more} voter."),
             n => format!("{cluster} survives the failure of {n}{more} voters."),
         });
-        let problem = |Finding { kind, member, text, remedy }: &Finding<'_>| {
-            Problem::new(*kind, member.map(Member::label), text.clone(), remedy.clone())
+        let problem = |Finding { cause, member, text, remedy }: &Finding<'_>| {
+            Problem::new(cause.clone(), member.map(Member::label), text.clone(), remedy.clone())
         };
         let mut problems: Vec<_> = self.findings.iter().map(problem).collect();
-        problems.sort_by_key(|problem| problem.cause);
+        problems.sort_by_key(|problem| problem.cause.clone());
         Verdict { state, survives: survives as u32, summary, problems }
     }
 }

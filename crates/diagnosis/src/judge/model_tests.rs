@@ -63,14 +63,14 @@ impl Model {
     }
 
     fn facts(&self, random: &mut Rng, id: usize) -> Facts {
-        let fault = self.faults[id];
+        let fault = self.faults[id].clone();
         let age_ms = match fault {
             Some(Cause::Down | Cause::Hung | Cause::CutOff) => LASTS_MS + 500,
             _ if id == self.observer => 0,
             _ => random.u64(1..2_000),
         };
         // Most faults also make the member lag.
-        let lags = fault.is_some_and(|it| it != Cause::Certificate);
+        let lags = fault.as_ref().is_some_and(|it| *it != Cause::Certificate);
         let lag_ms = if lags { 9_000 } else { random.u64(..500) };
         let sampled_ms = age_ms + random.u64(..1_000);
         let slow_s = |random: &mut Rng, is| if is { random.u32(4..=10) } else { random.u32(..4) };
@@ -122,18 +122,18 @@ fn each_fault_is_named_and_nothing_else() {
             facts: Some(model.facts(random, id)),
             ..Member::default()
         };
-        let verdict = judge(&mut (0..size).map(member).collect::<Vec<_>>());
+        let verdict = judge(&mut (0..size).map(member).collect::<Vec<_>>(), &Programs::new());
 
         let faults = model.faults.iter().enumerate();
         let mut expected: Vec<_> =
-            faults.filter_map(|(id, it)| Some(((*it)?, Some(id.to_string())))).collect();
+            faults.filter_map(|(id, it)| Some((it.clone()?, Some(id.to_string())))).collect();
         let mut found: Vec<_> =
             verdict.problems.into_iter().map(|it| (it.cause, it.member)).collect();
         expected.sort();
         found.sort();
         assert_eq!(found, expected, "seed {seed}");
-        let has_failed = |cause| cause <= Cause::FullDisk || cause == Cause::Behind;
-        let failed = expected.iter().filter(|(cause, _)| has_failed(*cause)).count();
+        let has_failed = |cause: &Cause| *cause <= Cause::FullDisk || *cause == Cause::Behind;
+        let failed = expected.iter().filter(|(cause, _)| has_failed(cause)).count();
         assert_eq!(verdict.survives as usize, (size - 1) / 2 - failed, "seed {seed}");
         assert_eq!(verdict.state == State::Healthy, expected.is_empty(), "seed {seed}");
     }

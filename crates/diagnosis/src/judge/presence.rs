@@ -109,7 +109,7 @@ impl<'a> Case<'a> {
             self.is_needed(it) || self.programs.get(&it.id) == Some(&Program::Unknown)
         };
         let kept: Vec<_> = self.members.iter().filter(is_kept).collect();
-        for finding in self.findings.iter_mut().filter(|it| it.kind == Cause::Down.into()) {
+        for finding in self.findings.iter_mut().filter(|it| it.cause == Cause::Down) {
             if finding.member.is_some_and(|member| !kept.contains(&member)) {
                 finding.remedy += if_lost;
             }

@@ -160,7 +160,7 @@ impl<'a> Case<'a> {
             [Cause::FullDisk, Cause::Quota, Cause::SlowDisk, Cause::LittleCpu, Cause::SlowNetwork];
         let is_explained = self.leader().is_none()
             || self.outage().is_some()
-            || self.findings.iter().any(|it| it.kind.is_among(&slowing));
+            || self.findings.iter().any(|it| slowing.contains(&it.cause));
         let is_leader_busy = self.leader().is_some_and(|(_, facts)| is_busy(facts));
         for (member, facts) in self.reporting().into_iter().filter(|_| !is_explained) {
             let requests = &facts.requests;

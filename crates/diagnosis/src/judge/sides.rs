@@ -3,7 +3,7 @@
 //! Such a member has one problem, which says what it runs. For the other rules it does not run.
 
 use super::{Case, majority};
-use crate::{Cause, Facts, Member, ProblemKind, Program};
+use crate::{Cause, Facts, Member, Program};
 
 /// Whether these are the facts of a member that waits. Release 0.1.3 does not report its program.
 fn is_waiting(facts: &Facts) -> bool {
@@ -49,24 +49,24 @@ impl Case<'_> {
             let (kind, text, remedy) = match self.program(member) {
                 _ if self.is_needed(member) => continue,
                 Some(Program::Waiting) if is_etcd => (
-                    ProblemKind::Waiting,
+                    Cause::Waiting,
                     "is migrated, and waits until a majority is. It does not vote meanwhile",
                     "Its server log says what it waits for. If it names no obstacle, migrate the next \
                      member.",
                 ),
                 Some(Program::Waiting) => (
-                    ProblemKind::Waiting,
+                    Cause::Waiting,
                     "is migrated, but still waits with the data of etcd",
                     "Its server log says what it waits for.",
                 ),
                 Some(Program::Etcd) if !is_etcd => (
-                    ProblemKind::RunsEtcd,
+                    Cause::RunsEtcd,
                     "runs etcd: it is not migrated yet, or was handed back",
                     "To migrate it, start Driftless there. To roll back instead, run `driftless \
                      hand-back DIR` on the members that run Driftless, one at a time.",
                 ),
                 Some(Program::Driftless) if is_etcd => (
-                    ProblemKind::BesideEtcd,
+                    Cause::BesideEtcd,
                     "runs Driftless, but a majority of the voters runs etcd",
                     "To roll it back, stop it, run `driftless hand-back DIR`, and start etcd there.",
                 ),
@@ -86,7 +86,7 @@ impl Case<'_> {
     }
 
     fn has_sides(&self) -> bool {
-        self.findings.iter().any(|it| it.kind.is_migration())
+        self.findings.iter().any(|it| it.cause.is_migration())
     }
 
     /// How the voters are divided, for a cluster in which neither side has a majority.

@@ -63,8 +63,9 @@ fn fail(members: &mut [Member], from: usize, to: usize, failing_ms: u64) {
 fn verdict(change: impl FnOnce(&mut [Member])) -> String {
     let mut members = healthy();
     change(&mut members);
-    let Verdict { state, survives, problems, .. } = judge(&mut members);
-    let problem = |it: &Problem| format!(" {}:{}", it.name(), it.member.as_deref().unwrap_or(""));
+    let Verdict { state, survives, problems, .. } = judge(&mut members, &Programs::new());
+    let problem =
+        |it: &Problem| format!(" {}:{}", it.cause.name(), it.member.as_deref().unwrap_or(""));
     format!("{} {survives}{}", state.name(), problems.iter().map(problem).collect::<String>())
 }
 
@@ -132,7 +133,11 @@ fn a_member_that_runs_but_hears_nothing_on_open_connections_is_cut_off() {
     deaf(&mut all);
     // Both ends notice the cut from the leader.
     fail(&mut all, 1, 3, 9_000);
-    assert!(judge(&mut all).problems[0].text.ends_with(": n1 and n2 cannot reach it."));
+    assert!(
+        judge(&mut all, &Programs::new()).problems[0]
+            .text
+            .ends_with(": n1 and n2 cannot reach it.")
+    );
 
     // The others only see that it asks for votes, but neither reports nor answers probes.
     let seen_by_others = |all: &mut [Member]| {
@@ -250,7 +255,7 @@ fn only_voters_that_store_entries_are_survived_or_let_others_stop() {
         assert_eq!(verdict(fault), "degraded 0 behind:n3");
         let mut all = healthy();
         fault(&mut all);
-        judge(&mut all);
+        judge(&mut all, &Programs::new());
         let allowed: Vec<bool> = all.iter().map(|it| may_stop(&all, it).is_ok()).collect();
         assert_eq!(allowed, [false, false, true]);
     }
@@ -270,12 +275,12 @@ fn a_quorum_has_data_in_enough_zones() {
     assert_eq!(verdict(|all| locate(all, ["a", "a", "a"])), "healthy 1");
     let mut all = healthy();
     locate(&mut all, ["a", "a", "b"]);
-    assert_eq!(judge(&mut all).survives, 0);
+    assert_eq!(judge(&mut all, &Programs::new()).survives, 0);
     let answers: Vec<_> =
         all.iter().map(|it| may_stop(&all, it).map_err(|no| no.is_final)).collect();
     assert_eq!(answers, [Ok(()), Ok(()), Err(true)]);
     fail(&mut all, 1, 3, 40);
-    assert_eq!(judge(&mut all).state, State::Unavailable);
+    assert_eq!(judge(&mut all, &Programs::new()).state, State::Unavailable);
 }
 
 #[test]
@@ -336,7 +341,10 @@ fn repeated_failures_are_remembered_but_not_a_rolling_restart() {
         let voter = |id: &str| Member { id: id.into(), votes: true, ..Member::default() };
         all.extend(["n4", "n5"].map(voter));
         facts(&mut all, 1).failovers = (0..failovers).collect();
-        judge(&mut all).problems.iter().any(|problem| problem.cause == Cause::Unstable)
+        judge(&mut all, &Programs::new())
+            .problems
+            .iter()
+            .any(|problem| problem.cause == Cause::Unstable)
     };
     assert_eq!([5, 6].map(is_unstable), [false, true]);
 }
@@ -346,7 +354,7 @@ fn a_remedy_is_given_only_if_it_helps() {
     let remedy = |change: &dyn Fn(&mut [Member])| {
         let mut all = healthy();
         change(&mut all);
-        judge(&mut all).problems.swap_remove(0).remedy
+        judge(&mut all, &Programs::new()).problems.swap_remove(0).remedy
     };
     assert!(remedy(&|all| fail(all, 1, 3, 40)).contains("member remove"));
     assert!(!remedy(&|all| (2..=3).for_each(|to| fail(all, 1, to, 40))).contains("member remove"));
@@ -365,7 +373,7 @@ fn with_programs(found: [Option<Program>; 3], change: impl FnOnce(&mut [Member])
     change(&mut members);
     let ids = members.iter().map(|member| member.id.clone());
     let programs = ids.zip(found).filter_map(|(id, program)| Some((id, program?))).collect();
-    crate::judge_with(&mut members, &programs)
+    crate::judge(&mut members, &programs)
 }
 
 #[test]
@@ -404,7 +412,10 @@ fn a_member_that_waits_with_0_1_3_runs_no_other_version() {
         (1..=2).for_each(|number| facts(all, number).supports = [4, 4]);
         *facts(all, 3) = waiting;
     });
-    assert_eq!(verdict.problems.iter().map(Problem::name).collect::<Vec<_>>(), ["waiting"]);
+    assert_eq!(
+        verdict.problems.iter().map(|problem| problem.cause.name()).collect::<Vec<_>>(),
+        ["waiting"]
+    );
 }
 
 #[test]
@@ -432,7 +443,7 @@ fn a_voter_counts_only_with_a_recent_sign_that_it_works() {
         link(&mut all, 2, 1).heard_ms = Some(60_000);
         (facts(&mut all, 1).age_ms, facts(&mut all, 3).age_ms) = (60_000, 60_000);
         change(&mut all);
-        let verdict = judge(&mut all);
+        let verdict = judge(&mut all, &Programs::new());
         let allowed: Vec<bool> = all.iter().map(|it| may_stop(&all, it).is_ok()).collect();
         (verdict.survives, allowed, verdict.summary.contains("is not known here"))
     };
@@ -461,9 +472,9 @@ fn the_report_of_a_later_version_is_readable() {
         "members": [{"id": "a", "contact": "later", "later": null, "facts": {"later": 1.5,
             "failing": ["later"], "links": [{"contact": "later", "later": 1}], "disk": {"later": 1}}}]}"#;
     let report: StatusReport = serde_json::from_str(page).unwrap();
-    assert_eq!(serde_json::from_str::<crate::StatusPage>(page).unwrap().report, report);
     let problem = &report.verdict.problems[0];
-    assert_eq!((problem.cause, problem.name()), (Cause::Unknown, "later"));
+    assert_eq!(problem.cause.name(), "later");
+    assert_eq!(serde_json::to_value(problem).unwrap()["cause"], "later");
     assert_eq!(report.members[0].facts.as_ref().unwrap().failing, [Service::Other]);
 }
 

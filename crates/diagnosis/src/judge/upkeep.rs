@@ -1,8 +1,7 @@
 //! The problems that need an operator even if the cluster is fast: the store, certificates and versions.
 
 use super::{Case, duration, list};
-use crate::verdict::kind::not_compared;
-use crate::{Cause, Certificate, Contact, Facts, Member, ProblemKind, Store};
+use crate::{Cause, Certificate, Contact, Facts, Member, Store, not_compared};
 use std::collections::BTreeMap;
 
 /// Without a quota, history is measured against etcd's default.
@@ -31,7 +30,7 @@ impl Case<'_> {
                 );
                 let remedy = "Unless its server log names another cause, save a snapshot of it. Replace it \
                               only if a majority of the data members takes part.";
-                self.add(ProblemKind::NotCompared, Some(member), text, remedy);
+                self.add(Cause::NotCompared, Some(member), text, remedy);
             }
         }
         if reporting.iter().any(|(_, facts)| facts.store.is_undecided) {

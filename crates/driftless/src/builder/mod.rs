@@ -441,7 +441,7 @@ impl<M: StateMachine> Builder<M> {
             LinkContext::new(inbox, counters, LinkLimits::default(), self.security.clone());
         links.http = self.http;
         let links = Arc::new(links);
-        let dialler = Dialler::new(links.clone(), node_id);
+        let dialler = Dialler::new(links.clone());
         let Assembled { consensus, handle, ended } =
             assembly.finish(node, self.machine, log, snapshots, dialler);
         let hints: Hints = Box::new(move |report, status| {

@@ -431,6 +431,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
                 }
             }
             Action::Dial { peer, address } => self.dialler.dial(peer, address),
+            Action::LookUp { own, address } => self.dialler.look_up(own, address),
             Action::HangUp { peer } => {
                 self.dialler.hang_up(peer);
                 self.counters.forget_peer(peer);

@@ -114,7 +114,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
             let links =
                 Arc::new(LinkContext::new(inbox.clone(), parts.counters.clone(), limits, security));
             peer_links = Some(links.clone());
-            (Dialler::new(links.clone(), id), Box::pin(accept(links, listener)))
+            (Dialler::new(links.clone()), Box::pin(accept(links, listener)))
         }
         HostNetwork::Local(network) => {
             let registration = network.register(id, inbox.clone());

@@ -85,7 +85,7 @@ impl LocalHosts {
         let network = HostNetwork::Local(self.network.clone());
         let parts = HostParts {
             groups,
-            options: options.into(),
+            options: options,
             is_joining,
             storage,
             counters: Arc::default(),

@@ -34,15 +34,14 @@ pub(crate) struct Dialler {
 
 /// How the peers are connected.
 enum Network {
-    /// With the ID of this member, which the node dials for a lookup.
-    Sockets(Arc<LinkContext>, NodeId),
+    Sockets(Arc<LinkContext>),
     /// The peers are in this process. Addresses are ignored.
     Local(LocalDialler),
 }
 
 impl Dialler {
-    pub(crate) fn new(context: Arc<LinkContext>, own: NodeId) -> Self {
-        Self { network: Network::Sockets(context, own), dialled: BTreeMap::new() }
+    pub(crate) fn new(context: Arc<LinkContext>) -> Self {
+        Self { network: Network::Sockets(context), dialled: BTreeMap::new() }
     }
 
     /// A dialler for members in the same process.
@@ -53,15 +52,22 @@ impl Dialler {
     /// Keeps a link to `peer` open at this address. Closes a link to its previous address.
     pub(crate) fn dial(&mut self, peer: NodeId, address: String) {
         let task = match &self.network {
-            Network::Local(local) if peer == local.node_id || self.dialled.contains_key(&peer) => {
-                return;
-            }
+            Network::Local(_) if self.dialled.contains_key(&peer) => return,
             Network::Local(local) => tokio::spawn(local.clone().dial(peer)),
-            Network::Sockets(context, own) if peer == *own => {
-                tokio::spawn(dial_once(context.clone(), peer, address))
-            }
-            Network::Sockets(context, _) => tokio::spawn(dial(context.clone(), peer, address)),
+            Network::Sockets(context) => tokio::spawn(dial(context.clone(), peer, address)),
         };
+        self.replace_task(peer, task);
+    }
+
+    /// Tries once to open a link for a lookup. Members in one process need none.
+    pub(crate) fn look_up(&mut self, own: NodeId, address: String) {
+        if let Network::Sockets(context) = &self.network {
+            let task = tokio::spawn(dial_once(context.clone(), own, address));
+            self.replace_task(own, task);
+        }
+    }
+
+    fn replace_task(&mut self, peer: NodeId, task: JoinHandle<()>) {
         if let Some(previous) = self.dialled.insert(peer, task) {
             previous.abort();
         }

@@ -57,6 +57,10 @@ impl Member {
             Action::Dial { peer, address } if self.is_directory() => {
                 shared.actions.push(HostAction::Dial(peer, address));
             }
+            Action::LookUp { own, address } => {
+                assert!(self.is_directory(), "only the links of this node have addresses");
+                shared.actions.push(HostAction::LookUp(own, address));
+            }
             Action::HangUp { peer } if self.is_directory() => {
                 shared.actions.push(HostAction::HangUp(peer));
             }

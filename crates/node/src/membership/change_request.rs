@@ -299,6 +299,7 @@ fn refusal_kind(refusal: ChangeRefusal) -> RefusalKind {
         ChangeRefusal::NotLeader { .. }
         | ChangeRefusal::Transferring { .. }
         | ChangeRefusal::TermNotCommitted
+        | ChangeRefusal::AwaitsAnswers
         | ChangeRefusal::ChangeOpen { .. } => RefusalKind::Temporary,
         ChangeRefusal::AlreadyMember(_)
         | ChangeRefusal::NotMember(_)

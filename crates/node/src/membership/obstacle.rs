@@ -18,15 +18,15 @@ pub(crate) enum ChangeObstacle {
 }
 
 impl ChangeObstacle {
-    /// Returns the refusal for the requester. Released members cannot decode a new refusal, but they repeat a change
-    /// after these two. `last_change` is the index of the membership in effect.
+    /// Returns a refusal after which the requester repeats the change.
+    /// `last_change` is the index of the membership in effect.
     pub(crate) fn refusal(self, last_change: Index) -> ChangeRefusal {
         match self {
             Self::LastChangeNotApplied
             | Self::StateDiverged
             | Self::AddsRemovedMember
             | Self::FoundersNotInLog => ChangeRefusal::ChangeOpen { at: last_change },
-            Self::AwaitsAnswers => ChangeRefusal::TermNotCommitted,
+            Self::AwaitsAnswers => ChangeRefusal::AwaitsAnswers,
         }
     }
 }

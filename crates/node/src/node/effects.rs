@@ -13,11 +13,18 @@ use driftless_codec::{Entry, PeerFrame};
 use driftless_log::SnapshotMeta;
 use driftless_raft::progress::Flow;
 use driftless_raft::{
-    DriverInput, Effect, Index, Input, Membership, Message, Moment, NodeId, Position, ReadId,
-    ReadRefusal, SnapshotOutcome, Term, Time, TransferOutcome, inform,
+    Effect, Effects, Index, Input, Membership, Message, Moment, NodeId, Position, ReadId,
+    ReadRefusal, SnapshotOutcome, Term, Time, TransferOutcome,
 };
 
 impl Node {
+    /// Passes an input without effects to the algorithm at once, ahead of the waiting inputs.
+    pub(super) fn inform(&mut self, input: Input) {
+        assert!(input.only_informs(), "the effects of this input would be lost");
+        // Such an input uses neither the time nor the random number.
+        self.raft.step(Moment { now: Time(0), random: 0 }, input, &mut Effects::new());
+    }
+
     /// Passes `input` to the Raft algorithm and carries out its effects, until no further inputs
     /// result from them.
     pub(super) fn step(&mut self, moment: Moment, input: Input, actions: &mut Vec<Action>) {
@@ -158,11 +165,12 @@ impl Node {
 
     fn allow_applying(&mut self, mut through: Index, actions: &mut Vec<Action>) {
         if let Some(records) = &mut self.storage.commit_records {
-            if records.want(through) {
-                inform(&mut self.raft, DriverInput::WriteHardState);
+            let needs_record = records.want(through);
+            through = records.applicable();
+            if needs_record {
+                self.inform(Input::WriteHardState);
                 self.steps.then(Input::Wake);
             }
-            through = records.applicable();
         }
         self.applier.allow(through);
         self.advance_state_machine(actions);

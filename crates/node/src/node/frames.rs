@@ -9,7 +9,7 @@ use crate::port::{Action, FrameFault, LinkId, SnapshotChunk, StopReason};
 use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
-use driftless_codec::{Entry, EntryKind, Fitness, PeerAddress, PeerFrame, PeerMessage};
+use driftless_codec::{Entry, EntryKind, Fitness, PeerAddress, PeerFrame};
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Term, Zone};
 
@@ -24,53 +24,23 @@ impl Node {
         if !self.peers.is_open(link) {
             return;
         }
-        let change = match PeerMessage::decode(frame) {
+        let change = match PeerFrame::decode_owned(frame) {
             Ok((group, _)) if group != self.peers.group() => {
                 self.peers.close(link, FrameFault::WrongGroup(group), actions)
             }
-            Ok((_, message)) => {
+            Ok((_, frame)) => {
                 if let Some(peer) = self.peers.sender(link) {
-                    self.peer_message(moment, link, peer, message, actions);
+                    self.peer_frame(moment, link, peer, frame, actions);
                     return;
                 }
                 // The hello may come from a member that must be re-admitted.
                 self.changes.mark_due();
                 let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
-                match message {
-                    PeerMessage::Frame(frame) => {
-                        self.peers.on_handshake(link, &frame, view, actions)
-                    }
-                    _ => self.peers.close(link, FrameFault::OutOfTurn, actions),
-                }
+                self.peers.on_handshake(link, &frame, view, actions)
             }
             Err(error) => self.peers.close(link, FrameFault::Malformed(error), actions),
         };
         self.links_changed(moment, change, actions);
-    }
-
-    fn peer_message(
-        &mut self,
-        moment: Moment,
-        link: LinkId,
-        peer: NodeId,
-        message: PeerMessage,
-        actions: &mut Vec<Action>,
-    ) {
-        if self.storage.repair.is_repairing() && !is_allowed_during_repair(&message) {
-            return;
-        }
-        match message {
-            PeerMessage::Frame(frame) => self.peer_frame(moment, link, peer, frame, actions),
-            PeerMessage::ApplyProbe(probe) => self.on_apply_probe(moment, peer, probe, actions),
-            PeerMessage::SnapshotClaim(claim) => self.turns.received(moment.now, peer, claim),
-            PeerMessage::DiskFull => self.storage.space.peer_is_full(moment.now, peer),
-            PeerMessage::Fitness(fitness) => self.set_fitness_of(peer, fitness),
-            PeerMessage::Bootstrap(id) => self.peers.note_offered_bootstrap(peer, id),
-            PeerMessage::Ping(number) => {
-                self.peers.send_message(peer, &PeerMessage::Pong(number), actions);
-            }
-            PeerMessage::Pong(number) => self.peers.on_pong(peer, number),
-        }
     }
 
     fn peer_frame(
@@ -81,6 +51,9 @@ impl Node {
         frame: PeerFrame,
         actions: &mut Vec<Action>,
     ) {
+        if self.storage.repair.is_repairing() && !is_allowed_during_repair(&frame) {
+            return;
+        }
         let is_empty = self.raft.last().index == Index(0);
         if is_empty && self.sharing.is_alone() && !self.admits_while_empty(peer, &frame, actions) {
             return;
@@ -173,7 +146,20 @@ impl Node {
                 let change = self.peers.refused_by_caller(link, &reply, view, actions);
                 self.links_changed(moment, change, actions);
             }
-            _ => {
+            PeerFrame::ApplyProbe(probe) => self.on_apply_probe(moment, peer, probe, actions),
+            PeerFrame::SnapshotClaim(claim) => self.turns.received(moment.now, peer, claim),
+            PeerFrame::DiskFull => self.storage.space.peer_is_full(moment.now, peer),
+            PeerFrame::Fitness(fitness) => self.set_fitness_of(peer, fitness),
+            PeerFrame::Bootstrap(id) => self.peers.note_offered_bootstrap(peer, id),
+            PeerFrame::Ping(number) => {
+                self.peers.send(peer, &PeerFrame::Pong(number), actions);
+            }
+            PeerFrame::Pong(number) => self.peers.on_pong(peer, number),
+            PeerFrame::Hello(_)
+            | PeerFrame::Lookup { .. }
+            | PeerFrame::LookupReply { .. }
+            | PeerFrame::Raft(_)
+            | PeerFrame::Append { .. } => {
                 let change = self.peers.close(link, FrameFault::OutOfTurn, actions);
                 self.links_changed(moment, change, actions);
             }
@@ -305,13 +291,7 @@ impl Node {
 }
 
 /// Whether a member accepts this frame while its log is being repaired.
-fn is_allowed_during_repair(message: &PeerMessage) -> bool {
-    let PeerMessage::Frame(frame) = message else {
-        return matches!(
-            message,
-            PeerMessage::Fitness(_) | PeerMessage::Ping(_) | PeerMessage::Pong(_)
-        );
-    };
+fn is_allowed_during_repair(frame: &PeerFrame) -> bool {
     matches!(
         frame,
         PeerFrame::AskEntries { .. }
@@ -320,6 +300,9 @@ fn is_allowed_during_repair(message: &PeerMessage) -> bool {
             | PeerFrame::SnapshotChunk { .. }
             | PeerFrame::SnapshotAck { .. }
             | PeerFrame::HelloReply(_)
+            | PeerFrame::Fitness(_)
+            | PeerFrame::Ping(_)
+            | PeerFrame::Pong(_)
     )
 }
 

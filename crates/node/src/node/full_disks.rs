@@ -3,7 +3,7 @@
 use crate::node::Node;
 use crate::port::{Action, Report};
 use crate::storage::log_space::{FreesSpace, FullDisks, entry_bytes};
-use driftless_codec::{Entry, PeerMessage};
+use driftless_codec::{Entry, PeerFrame};
 use driftless_log::Room;
 use driftless_raft::{Index, Message, Moment, NodeId, Role, Time};
 
@@ -73,7 +73,7 @@ impl Node {
             && self.storage.space.is_report_due(now)
         {
             for &peer in self.peers.reached().keys() {
-                self.peers.send_message(peer, &PeerMessage::DiskFull, actions);
+                self.peers.send(peer, &PeerFrame::DiskFull, actions);
             }
         }
     }
@@ -102,7 +102,7 @@ impl Node {
         if self.storage.space.is_low()
             && (self.storage.space.is_report_due(now) || fitting < entries.len())
         {
-            self.peers.send_message(from, &PeerMessage::DiskFull, actions);
+            self.peers.send(from, &PeerFrame::DiskFull, actions);
         }
         if fitting == entries.len() {
             return;

@@ -9,8 +9,7 @@ use crate::port::{Action, Answer, Report, RequestError, RequestToken};
 use crate::requests::refuse;
 use driftless_codec::{EntryKind, PeerFrame};
 use driftless_raft::{
-    Change, ChangeRefusal, DriverInput, Index, Input, Moment, NodeId, Role, Time, TransferRefusal,
-    inform,
+    Change, ChangeRefusal, Index, Input, Moment, NodeId, Role, Time, TransferRefusal,
 };
 use std::collections::BTreeMap;
 
@@ -176,7 +175,9 @@ impl Node {
                 Ok(_) => actions.push(Action::Report(Report::Readmitting { peer: id })),
                 // The leader waits for its followers, so it tries again after their answers. An idle group
                 // would be quiesced again before the member's next attempt to connect.
-                Err(ChangeRefusal::TermNotCommitted) => self.changes.mark_due(),
+                Err(ChangeRefusal::TermNotCommitted | ChangeRefusal::AwaitsAnswers) => {
+                    self.changes.mark_due();
+                }
                 // The member keeps trying to connect, and each attempt leads to another try here.
                 Err(_) => self.peers.identities.forget_lost(id),
             }
@@ -248,7 +249,7 @@ impl Node {
             let is_too_old =
                 |id: &NodeId| self.peers.versions_of(*id).is_some_and(|it| !it.covers(agreed));
             let too_old = self.peers.reached().keys().copied().filter(is_too_old);
-            inform(&mut self.raft, DriverInput::TooOld(too_old.collect()));
+            self.inform(Input::TooOld(too_old.collect()));
         }
         let context = ChangeContext {
             now: moment.now,

@@ -6,10 +6,8 @@ use crate::node::leadership::successors::{Preference, Priority};
 use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, Report, StopReason};
 use crate::storage::commit_records::CommitRecords;
-use driftless_codec::{ApplyProbe, PeerMessage};
-use driftless_raft::{
-    DriverInput, Index, Input, Membership, Moment, NodeId, Promotion, Time, Zone, inform,
-};
+use driftless_codec::{ApplyProbe, PeerFrame};
+use driftless_raft::{Index, Input, Membership, Moment, NodeId, Promotion, Time, Zone};
 use std::collections::BTreeSet;
 
 /// Memory for entries, in bytes.
@@ -36,7 +34,7 @@ impl Node {
     ) {
         if !self.sharing.is_alone() {
             let reached = self.peers.reached().keys().copied().collect();
-            inform(&mut self.raft, DriverInput::Connected(reached));
+            self.inform(Input::Connected(reached));
             // The leader does not notice a link between two followers, so they must expect no heartbeat.
             if self.raft.leader().is_some_and(|leader| leader == peer || leader == self.raft.id()) {
                 self.end_quiescence(moment, actions);
@@ -57,7 +55,7 @@ impl Node {
         };
         self.comparer.follow_commands();
         self.peers.leave_copies_to_host();
-        inform(&mut self.raft, DriverInput::Connected([].into()));
+        self.inform(Input::Connected([].into()));
     }
 
     /// Sets the order of the voters that have the same election rank.
@@ -86,7 +84,7 @@ impl Node {
             && !self.is_damaged()
             && !self.lifecycle.has_stopped()
         {
-            inform(&mut self.raft, DriverInput::WriteHardState);
+            self.inform(Input::WriteHardState);
             self.step(moment, Input::Wake, actions);
         }
     }
@@ -225,7 +223,7 @@ impl Node {
         // The batch that has added the member may still be running.
         let newest = self.applier.applied().index.max(self.raft.log_terms().membership_index());
         let question = ApplyProbe::Question(trial.rounds.target(newest));
-        self.peers.send_message(member, &PeerMessage::ApplyProbe(question), actions);
+        self.peers.send(member, &PeerFrame::ApplyProbe(question), actions);
         trial.rounds.is_close_behind()
     }
 
@@ -233,7 +231,7 @@ impl Node {
     pub fn set_moving(&mut self, is_moving: bool) {
         if self.options.raft.promotion == Promotion::All {
             let promotion = if is_moving { Promotion::Readmitted } else { Promotion::All };
-            inform(&mut self.raft, DriverInput::Promotion(promotion));
+            self.inform(Input::Promotion(promotion));
         }
     }
 

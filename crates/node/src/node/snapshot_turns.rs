@@ -3,7 +3,7 @@
 use crate::node::Node;
 use crate::port::Action;
 use crate::snapshots::turns::places;
-use driftless_codec::{PeerMessage, SnapshotClaim};
+use driftless_codec::{PeerFrame, SnapshotClaim};
 use driftless_raft::{Index, Time};
 
 impl Node {
@@ -48,7 +48,7 @@ impl Node {
         if let Some(claim) = self.turns.take_announcement(now, self.takes_turns()) {
             let me = self.raft.id();
             for &voter in self.raft.membership().voters.iter().filter(|id| **id != me) {
-                self.peers.send_message(voter, &PeerMessage::SnapshotClaim(claim), actions);
+                self.peers.send(voter, &PeerFrame::SnapshotClaim(claim), actions);
             }
         }
         // A change of members can end the wait without a turn.

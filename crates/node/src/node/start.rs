@@ -25,8 +25,7 @@ use driftless_codec::frame::Setup;
 use driftless_log::{Identity, KnownPeer, Recovered};
 use driftless_machine::Durable;
 use driftless_raft::{
-    Config, DriverInput, Index, Input, LogTerms, Moment, NodeId, Position, Promotion, Raft,
-    Restored, inform,
+    Config, Effects, Index, Input, LogTerms, Moment, NodeId, Position, Promotion, Raft, Restored,
 };
 use std::collections::BTreeMap;
 
@@ -82,7 +81,7 @@ impl Node {
         let mut raft =
             Raft::new(raft_config(&options), restored, moment).map_err(StartError::Restart)?;
         raft.restore_lease_promise(lease_promise_us, moment.now);
-        inform(&mut raft, DriverInput::AllowForRetransmissions);
+        raft.step(moment, Input::AllowForRetransmissions, &mut Effects::new());
 
         let mut node = Self {
             steps: Steps::new(),

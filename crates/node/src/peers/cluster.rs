@@ -11,7 +11,7 @@ use crate::peers::{LinkChange, Peers};
 use crate::port::{Action, LinkId, LogJob, Report};
 use crate::retry::RETRY_AFTER_US;
 use driftless_codec::frame::{DiskId, HelloRefusal, HelloReply};
-use driftless_codec::{BootstrapId, Founders, PeerAddress, PeerMessage};
+use driftless_codec::{BootstrapId, Founders, PeerAddress, PeerFrame};
 use driftless_log::{KnownCluster, KnownPeer};
 use driftless_raft::{Index, Membership, NodeId, Raft, Time};
 use std::collections::BTreeMap;
@@ -138,7 +138,7 @@ impl Peers {
         let ClusterView { known, reported_by_peers, .. } = &self.cluster;
         let is_joining = reported_by_peers.get(&peer) == Some(&BootstrapId::UNKNOWN);
         if is_joining && known.founding.is_complete() {
-            self.send_message(peer, &PeerMessage::Bootstrap(known.founding), actions);
+            self.send(peer, &PeerFrame::Bootstrap(known.founding), actions);
         }
     }
 

@@ -67,8 +67,8 @@ fn a_new_member_keeps_only_the_links_to_the_bootstrap_that_it_learns() {
 fn offers(actions: Vec<Action>) -> Vec<BootstrapId> {
     let offer = |action| {
         let Action::Write { frame, .. } = action else { return None };
-        match PeerMessage::decode(frame.parts.concat().into()) {
-            Ok((_, PeerMessage::Bootstrap(id))) => Some(id),
+        match PeerFrame::decode_owned(frame.parts.concat().into()) {
+            Ok((_, PeerFrame::Bootstrap(id))) => Some(id),
             _ => None,
         }
     };

@@ -11,7 +11,7 @@
 use super::Peers;
 use crate::port::{Action, LinkId};
 use crate::retry::HOUSEKEEPING_US;
-use driftless_codec::PeerMessage;
+use driftless_codec::PeerFrame;
 use driftless_codec::frame::{DiskId, DiskOrigin};
 use driftless_raft::{NodeId, Time};
 use std::collections::BTreeMap;
@@ -178,7 +178,7 @@ impl Peers {
                     silent_links.extend(self.counted_links(suspect.peer));
                     continue;
                 }
-                self.send_message(suspect.peer, &PeerMessage::Ping(suspect.nonce), actions);
+                self.send(suspect.peer, &PeerFrame::Ping(suspect.nonce), actions);
             }
             copies.suspects.push(suspect);
         }

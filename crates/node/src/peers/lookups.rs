@@ -2,8 +2,6 @@
 //!
 //! A member without a leader asks all addresses that it knows, one at a time. It may have missed an addition, or the
 //! members may have moved. An answer only adds addresses to try, in memory, and the handshake still decides.
-//!
-//! [`Action`] is released and cannot grow. So a member dials its own ID for a lookup, which no other link needs.
 
 use super::{LinkStage, Peers};
 use crate::peers::dialling::{MembershipView, split};
@@ -12,8 +10,7 @@ use driftless_codec::PeerFrame;
 use driftless_raft::{NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// A member gives this as its own address, to also get the addresses that are not in the log. Earlier releases answer
-/// as they do for any unknown address.
+/// A member gives this as its own address, to also get the addresses that are not in the log.
 const ALL_ADDRESSES: &str = "*";
 /// The election timeouts before each round of lookups. An ordinary election ends sooner.
 const PAUSE_TIMEOUTS: u64 = 2;
@@ -51,7 +48,7 @@ impl Peers {
 
         search.next_at = after_pause;
         if let Some(address) = search.remaining.front() {
-            actions.push(Action::Dial { peer: view.me, address: address.clone() });
+            actions.push(Action::LookUp { own: view.me, address: address.clone() });
             search.next_at = now.after(election_timeout_us);
         }
     }

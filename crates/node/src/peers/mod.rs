@@ -19,7 +19,7 @@ use crate::peers::identities::PeerIdentities;
 use crate::peers::lookups::Search;
 use crate::port::{Action, Frame, FrameFault, LinkId, LogJob, Report};
 use driftless_codec::frame::Setup;
-use driftless_codec::{PeerFrame, PeerMessage, Version, Versions};
+use driftless_codec::{PeerFrame, Version, Versions};
 use driftless_log::{Identity, KnownPeer};
 use driftless_raft::{GroupId, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -326,16 +326,6 @@ impl Peers {
         if let Some(link) = self.outbound.get(&peer) {
             self.write(*link, frame, actions);
         }
-    }
-
-    /// Sends a message, if there is a link to the peer.
-    pub(crate) fn send_message(
-        &self,
-        peer: NodeId,
-        message: &PeerMessage,
-        actions: &mut Vec<Action>,
-    ) {
-        self.send_frame(peer, Frame { parts: message.encode(self.group) }, actions);
     }
 
     /// Sends a frame that is already encoded, if there is a link to the peer.

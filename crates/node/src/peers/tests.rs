@@ -287,7 +287,11 @@ fn a_member_without_a_leader_asks_each_address_in_turn() {
     {
         actions.clear();
         b.search(Time(now), 10, group.view(B), &mut actions);
-        assert_eq!(dials_in(&actions).pop(), expected.map(|address| (B.0, address)), "at {now}");
+        let asked = actions.iter().find_map(|action| match action {
+            Action::LookUp { own: B, address } => Some(address.as_str()),
+            _ => None,
+        });
+        assert_eq!(asked, expected, "at {now}");
     }
 
     b.end_search(&mut actions);

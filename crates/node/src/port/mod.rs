@@ -147,11 +147,17 @@ pub enum Action {
     },
     /// Keep a link to `peer` open at this address, which replaces the previous address. It may
     /// consist of several addresses, separated by commas: use one that answers.
-    ///
-    /// A member without a leader also dials its own ID, to ask the member at that address for the other members.
     Dial {
         /// The peer.
         peer: NodeId,
+        /// The address.
+        address: String,
+    },
+    /// Try once to open a link to this address, on which the node asks for the members of the cluster. The peer
+    /// there is unknown, so [`Event::Connected`] and [`Action::HangUp`] name this member instead.
+    LookUp {
+        /// The ID of this member.
+        own: NodeId,
         /// The address.
         address: String,
     },

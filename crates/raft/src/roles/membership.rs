@@ -14,30 +14,6 @@ use crate::server_state::ServerState;
 use crate::types::{NodeId, Position, Promotion, Time};
 use alloc::boxed::Box;
 
-/// The reason why a leader does not begin a change. [`ChangeRefusal`] is its released form.
-enum Obstacle {
-    /// The followers have not answered since a quiescence, but still have time to do so.
-    AwaitsAnswers,
-    /// The released type has a name for the reason.
-    Refusal(ChangeRefusal),
-}
-
-impl From<ChangeRefusal> for Obstacle {
-    fn from(refusal: ChangeRefusal) -> Self {
-        Self::Refusal(refusal)
-    }
-}
-
-impl Obstacle {
-    fn into_refusal(self) -> ChangeRefusal {
-        match self {
-            // Drivers and members of all releases repeat a change after this refusal.
-            Self::AwaitsAnswers => ChangeRefusal::TermNotCommitted,
-            Self::Refusal(refusal) => refusal,
-        }
-    }
-}
-
 impl Leader {
     /// Handles the operator's request to change the membership.
     pub(crate) fn change_membership(
@@ -53,12 +29,12 @@ impl Leader {
                 let membership = Box::new(membership);
                 context.effect(Effect::AcceptChange { at, membership });
             }
-            Err(obstacle) => {
+            Err(refusal) => {
                 // The request may be repeated. A new quiescence would give a silent follower time again.
                 if self.woke_at.is_some() {
                     self.quiescence.since = context.now();
                 }
-                refuse_change(context, obstacle.into_refusal());
+                refuse_change(context, refusal);
             }
         }
     }
@@ -70,9 +46,9 @@ impl Leader {
         now: Time,
         changes: &[Change],
         forced: bool,
-    ) -> Result<Membership, Obstacle> {
+    ) -> Result<Membership, ChangeRefusal> {
         if let Some(transfer) = &self.transfer {
-            return Err(ChangeRefusal::Transferring { to: transfer.to }.into());
+            return Err(ChangeRefusal::Transferring { to: transfer.to });
         }
         let commit_index = server.hard_state.commit_index;
         // An entry of the leader's own term must be committed first. Otherwise two leaders
@@ -80,14 +56,14 @@ impl Leader {
         // two memberships might not overlap (the correction to thesis §4.1).
         if commit_index < self.term_start {
             // Rule MC.3: no change before an entry of the leader's term is committed.
-            return Err(ChangeRefusal::TermNotCommitted.into());
+            return Err(ChangeRefusal::TermNotCommitted);
         }
         // Only one change at a time: only the majorities of successive memberships are certain
         // to overlap.
         let (at, in_force) = (server.log_terms.membership_index(), server.log_terms.membership());
         // Rule MC.2: no change before the previous one is committed.
         if at > commit_index || in_force.is_joint() {
-            return Err(ChangeRefusal::ChangeOpen { at }.into());
+            return Err(ChangeRefusal::ChangeOpen { at });
         }
         let target = in_force.changed(changes)?;
         for change in changes {
@@ -95,10 +71,10 @@ impl Leader {
                 && !forced
             {
                 if !self.is_ready(server, id, now) || server.too_old.contains(&id) {
-                    return Err(ChangeRefusal::NotCaughtUp(id).into());
+                    return Err(ChangeRefusal::NotCaughtUp(id));
                 }
                 if !self.has_answered(id, server, now) {
-                    return Err(Obstacle::AwaitsAnswers);
+                    return Err(ChangeRefusal::AwaitsAnswers);
                 }
             }
         }
@@ -115,16 +91,16 @@ impl Leader {
         server: &ServerState,
         target: &Membership,
         now: Time,
-    ) -> Result<(), Obstacle> {
+    ) -> Result<(), ChangeRefusal> {
         let config = &server.config;
         if target.is_quorum(|id| id == config.id || self.has_answered(id, server, now)) {
             return Ok(());
         }
         let may_answer = |id| !server.is_absent(id) && self.hears(id, server, now);
         if target.is_quorum(|id| id == config.id || may_answer(id)) {
-            return Err(Obstacle::AwaitsAnswers);
+            return Err(ChangeRefusal::AwaitsAnswers);
         }
-        Err(ChangeRefusal::QuorumUnreachable.into())
+        Err(ChangeRefusal::QuorumUnreachable)
     }
 
     /// Appends a membership. It is in effect at once, committed or not, because a leader cannot

@@ -14,9 +14,7 @@ use crate::backend::Backend;
 use crate::config::TlsOptionNames;
 use crate::service::LocalMember;
 use driftless_api as pb;
-use driftless_diagnosis::{
-    Election, Facts, Member, Program, StatusPage, StatusReport, WINDOW_S, judge_with,
-};
+use driftless_diagnosis::{Election, Facts, Member, Program, StatusReport, WINDOW_S, judge};
 use driftless_tls::Tls;
 use exchange::Others;
 use history::History;
@@ -111,7 +109,7 @@ impl<B: Backend> Diagnosis<B> {
     }
 
     /// `since`: also the history after that time.
-    pub(crate) fn report(&self, sees_load: bool, since: Option<u64>) -> StatusPage {
+    pub(crate) fn report(&self, sees_load: bool, since: Option<u64>) -> StatusReport {
         let mut all = self.all_facts();
         // The caller was checked against the permissions of this member. If it lags, they may be
         // outdated for the load of the others: authentication may have been enabled since.
@@ -137,19 +135,18 @@ impl<B: Backend> Diagnosis<B> {
         let mut members: Vec<Member> = self.member.members().into_iter().map(member).collect();
         members.sort_by(|a, b| (&a.name, &a.id).cmp(&(&b.name, &b.id)));
         let programs = self.programs();
-        let report = StatusReport {
+        let removed = self.member.backend().members().removed;
+        StatusReport {
             observer: format!("{:x}", self.member.identity().member_id),
             now_ms: now_ms(),
-            verdict: judge_with(&mut members, &programs),
+            verdict: judge(&mut members, &programs),
             elections: elections(&members),
             members,
             is_redacted: !sees_load,
             history: since.map(|since| self.history.lock().after(since)).unwrap_or_default(),
-        };
-        let mut page = StatusPage::new(report, programs);
-        let removed = self.member.backend().members().removed;
-        page.removed = Some(removed.iter().map(|id| format!("{:x}", id.0)).collect());
-        page
+            programs,
+            removed: Some(removed.iter().map(|id| format!("{:x}", id.0)).collect()),
+        }
     }
 }
 

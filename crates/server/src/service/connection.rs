@@ -267,7 +267,7 @@ impl<B: Backend> Services<B> {
 /// The text of `/metrics`.
 pub fn render_metrics<B: Backend>(services: &Services<B>) -> String {
     let member = services.member();
-    let report = services.diagnosis().report(false, None).report;
+    let report = services.diagnosis().report(false, None);
     let client_bytes = services.shared().budget.used_bytes();
     crate::metrics::render(
         member.backend(),

@@ -1,9 +1,7 @@
 //! The pages with which a member that waits answers probes and `driftless status`.
 
 use super::Takeover;
-use driftless_diagnosis::{
-    Contact, Facts, Program, Programs, StatusPage, StatusReport, judge_with,
-};
+use driftless_diagnosis::{Contact, Facts, Program, Programs, StatusReport, judge};
 use driftless_etcd_files::schema::Member;
 use driftless_takeover::Peer;
 
@@ -13,7 +11,7 @@ pub(super) struct Pages {
     /// Whether the next member can be migrated.
     pub(super) is_ready: bool,
     /// `None` while etcd serves.
-    pub(super) status: Option<StatusPage>,
+    pub(super) status: Option<StatusReport>,
 }
 
 impl Pages {
@@ -37,7 +35,7 @@ impl Pages {
 
 impl Takeover<'_> {
     /// The page `/status`.
-    pub(super) fn status(&self) -> StatusPage {
+    pub(super) fn status(&self) -> StatusReport {
         let hex = |id: u64| format!("{id:x}");
         let program = |id: u64| match self.view.peer(id) {
             _ if id == self.id => Some(Program::Waiting),
@@ -66,9 +64,7 @@ impl Takeover<'_> {
         };
         let mut members: Vec<_> = self.members.values().map(listed).collect();
         members.sort_by(|a, b| a.name.cmp(&b.name));
-        let verdict = judge_with(&mut members, &programs);
-        let report =
-            StatusReport { observer: hex(self.id), verdict, members, ..Default::default() };
-        StatusPage::new(report, programs)
+        let verdict = judge(&mut members, &programs);
+        StatusReport { observer: hex(self.id), verdict, members, programs, ..Default::default() }
     }
 }

@@ -188,7 +188,7 @@ impl Network {
                     self.close(link, 0);
                     self.redial(at, link);
                 }
-                HostAction::Dial(peer, addresses) => {
+                HostAction::Dial(peer, addresses) | HostAction::LookUp(peer, addresses) => {
                     self.hang_up(at, peer);
                     let addresses = addresses
                         .split(',')

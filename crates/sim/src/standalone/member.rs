@@ -69,6 +69,7 @@ impl StandaloneMember {
             Action::Write { link, frame } => HostAction::Write(link, frame),
             Action::Close { link } => HostAction::Close(link),
             Action::Dial { peer, address } => HostAction::Dial(peer, address),
+            Action::LookUp { own, address } => HostAction::LookUp(own, address),
             Action::HangUp { peer } => HostAction::HangUp(peer),
             Action::Stop(reason) => HostAction::Stop(reason),
             action => HostAction::Member(GROUP, action),

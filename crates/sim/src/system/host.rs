@@ -145,7 +145,9 @@ impl System<'_> {
             HostAction::Run(job) => cluster.queue_job(process, job),
             HostAction::Write(link, frame) => cluster.write(process, link, &frame)?,
             HostAction::Close(link) => cluster.close(process, link),
-            HostAction::Dial(peer, address) => cluster.on_dial_request(process, peer, &address),
+            HostAction::Dial(peer, address) | HostAction::LookUp(peer, address) => {
+                cluster.on_dial_request(process, peer, &address);
+            }
             HostAction::HangUp(peer) => cluster.on_hang_up(process, peer),
             HostAction::Started(group, reader) => {
                 // A host that resumes its members may not have learned of a deletion.

@@ -96,7 +96,7 @@ impl System<'_> {
                 Action::Snapshot(job) => self.cluster.queue_snapshot_job(process, job),
                 Action::Write { link, frame } => self.cluster.write(process, link, &frame)?,
                 Action::Close { link } => self.cluster.close(process, link),
-                Action::Dial { peer, address } => {
+                Action::Dial { peer, address } | Action::LookUp { own: peer, address } => {
                     self.cluster.on_dial_request(process, peer, &address);
                 }
                 Action::HangUp { peer } => self.cluster.on_hang_up(process, peer),

@@ -208,6 +208,13 @@ fn letter(frame: PeerFrame) -> Option<Letter> {
         PeerFrame::AskSnapshot { .. } => "a request for a snapshot".to_owned(),
         PeerFrame::LeaderRequests { .. } => "a request to the leader's application".to_owned(),
         PeerFrame::LeaderReplies { .. } => "a reply of the leader's application".to_owned(),
+        PeerFrame::ApplyProbe(_) => "a check of which entries are applied".to_owned(),
+        PeerFrame::SnapshotClaim(_) => "a place in the queue for saving snapshots".to_owned(),
+        PeerFrame::DiskFull => "the notice of a full disk".to_owned(),
+        PeerFrame::Fitness(_) => "a report on how well the sender would lead".to_owned(),
+        PeerFrame::Bootstrap(_) => "the bootstrap ID of the cluster".to_owned(),
+        PeerFrame::Ping(_) => "a ping".to_owned(),
+        PeerFrame::Pong(_) => "the answer to a ping".to_owned(),
         _ => return None,
     };
     Some(Letter::Text(text))

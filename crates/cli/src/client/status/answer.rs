@@ -1,7 +1,7 @@
 //! The answer of one member to `driftless status`.
 
 use driftless_api as pb;
-use driftless_diagnosis::{Contact, StatusPage, StatusReport};
+use driftless_diagnosis::{Contact, StatusReport};
 
 /// The answer of one member.
 pub(super) struct Answer {
@@ -11,7 +11,7 @@ pub(super) struct Answer {
     pub(super) status: Result<Reported, String>,
     pub(super) load: pb::LoadResponse,
     pub(super) contact: Contact,
-    pub(super) page: Option<StatusPage>,
+    pub(super) page: Option<StatusReport>,
     /// The ID of the member of etcd that has answered, which may be another one.
     pub(super) etcd_id: Option<u64>,
 }
@@ -22,7 +22,7 @@ impl Answer {
     }
 
     pub(super) fn report(&self) -> Option<&StatusReport> {
-        self.page.as_ref().map(|page| &page.report)
+        self.page.as_ref()
     }
 }
 

@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use driftless_api::escape::escape_controls;
 use driftless_client::Cluster;
-use driftless_diagnosis::{Refusal, judge_with, may_stop};
+use driftless_diagnosis::{Refusal, judge, may_stop};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -56,7 +56,7 @@ async fn ask(
              which cluster is meant. Correct the endpoints"
         )));
     }
-    let verdict = judge_with(&mut members, &programs);
+    let verdict = judge(&mut members, &programs);
     let mut named = members.iter().filter(|member| member.name == name || member.id == name);
     let (Some(member), None) = (named.next(), named.next()) else {
         return Err(Failure::new(format!(

@@ -14,7 +14,7 @@ use crate::output::{join_lines, notify, print_json};
 use answer::{Answer, Reported};
 use clap::Args;
 use driftless_api as pb;
-use driftless_diagnosis::{Contact, Member, Problem, ProblemKind, State, Verdict, judge_with};
+use driftless_diagnosis::{Contact, Member, Problem, State, Verdict, judge};
 use load::Load;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -64,7 +64,7 @@ pub(super) async fn run(arguments: &StatusArguments) -> Result<(), Failure> {
     let cluster = arguments.connection.cluster()?;
     let Survey { answers, mut members, programs, strangers, .. } =
         survey(&arguments.connection, &cluster).await?;
-    let mut verdict = judge_with(&mut members, &programs);
+    let mut verdict = judge(&mut members, &programs);
     for endpoint in strangers {
         verdict.add_stranger(endpoint.as_str());
     }
@@ -108,7 +108,7 @@ fn role(member_id: u64, status: &pb::StatusResponse) -> &'static str {
 fn apart<'a>(answer: &Answer, verdict: &'a Verdict) -> Option<&'a Problem> {
     let name = if answer.member.name.is_empty() { answer.id() } else { answer.member.name.clone() };
     let mut own = verdict.problems.iter().filter(|it| it.member.as_ref() == Some(&name));
-    own.find(|it| ProblemKind::of(it).is_apart())
+    own.find(|it| it.cause.is_apart())
 }
 
 fn errors(answers: &[Answer], verdict: &Verdict) -> Option<String> {

@@ -3,7 +3,7 @@
 use super::answer::{Answer, Reported};
 use driftless_api as pb;
 use driftless_client::{Connector, Endpoint};
-use driftless_diagnosis::{Contact, Program, Programs, StatusPage};
+use driftless_diagnosis::{Contact, Program, Programs, StatusReport};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -24,10 +24,10 @@ pub(super) async fn is_etcd(
 
 /// The programs that members report for the peer ports. Members of two clusters accuse each other, so the
 /// first page decides which one is meant.
-pub(super) fn reported<'a>(pages: impl Iterator<Item = &'a StatusPage>) -> Programs {
+pub(super) fn reported<'a>(pages: impl Iterator<Item = &'a StatusReport>) -> Programs {
     let mut programs = Programs::new();
     for page in pages {
-        if programs.get(&page.report.observer) == Some(&Program::OtherCluster) {
+        if programs.get(&page.observer) == Some(&Program::OtherCluster) {
             continue;
         }
         for (id, program) in &page.programs {
@@ -51,7 +51,7 @@ pub(super) async fn complete(
     let etcd: Vec<&Answer> = answers.iter().filter(is_etcd).collect();
     for answer in answers {
         let id = answer.id();
-        let own_page = answer.page.as_ref().filter(|page| page.report.observer == id);
+        let own_page = answer.page.as_ref().filter(|page| page.observer == id);
         match programs.get(&id) {
             Some(Program::OtherCluster) => {}
             _ if is_etcd(&answer) => drop(programs.insert(id, Program::Etcd)),

@@ -12,9 +12,7 @@ use crate::output::readable;
 use driftless_api as pb;
 use driftless_api::client::{LoadClient, MaintenanceClient};
 use driftless_client::{Cluster, Connector, Endpoint, accepts_connections, describe};
-use driftless_diagnosis::{
-    Contact, Facts, Log, Member, Program, Programs, Share, StatusPage, StatusReport,
-};
+use driftless_diagnosis::{Contact, Facts, Log, Member, Program, Programs, Share, StatusReport};
 use std::cmp::Reverse;
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -42,7 +40,7 @@ pub(in crate::client) struct Survey {
     /// The endpoints at which a member of another cluster has answered.
     pub(super) strangers: Vec<Endpoint>,
     /// The page that has said which cluster is meant.
-    page: Option<StatusPage>,
+    page: Option<StatusReport>,
 }
 
 pub(in crate::client) async fn survey(
@@ -59,17 +57,17 @@ pub(in crate::client) async fn survey(
     let first = first.map(|first| (first.endpoint, first.page));
     let members = match &first {
         // The call may need a user, but the verdict does not.
-        Some((endpoint, StatusPage { report, .. })) if serves(report) && knows_leader(report) => {
+        Some((endpoint, report)) if serves(report) && knows_leader(report) => {
             member_list(&cluster.only(endpoint), "status")
                 .await
                 .unwrap_or_else(|_| report.members.iter().map(listed).collect())
         }
-        Some((_, page)) => page.report.members.iter().map(listed).collect(),
+        Some((_, page)) => page.members.iter().map(listed).collect(),
         None => {
             // A member that does not serve yet answers no calls, so its late page is the only list.
             let late = async {
                 let first = best_report(&caller, cluster.endpoints(), cluster.timeout()).await;
-                first.map(|first| first.page.report).filter(|report| !serves(report))
+                first.map(|first| first.page).filter(|report| !serves(report))
             };
             tokio::select! {
                 members = member_list(cluster, "status") => members?,
@@ -91,10 +89,10 @@ pub(in crate::client) async fn survey(
     }
     let own_page = |it: &Answer| Process::of(it.endpoint.parse().ok()?, it.report()?);
     let mut judged: Vec<Process> = answers.iter().filter_map(own_page).collect();
-    judged.extend(first.as_ref().and_then(|(at, page)| Process::of(at.clone(), &page.report)));
+    judged.extend(first.as_ref().and_then(|(at, page)| Process::of(at.clone(), page)));
     let mut strangers = Vec::new();
     while let Ok(Some(answer)) = timeout_at(others_end, others.join_next()).await {
-        let Ok(Some((endpoint, StatusPage { report, .. }))) = answer else { continue };
+        let Ok(Some((endpoint, report))) = answer else { continue };
         let is_listed = |id: &String| answers.iter().any(|it| it.id() == *id);
         // A member that is joining knows no members yet.
         let has_other_members =
@@ -111,7 +109,7 @@ pub(in crate::client) async fn survey(
     let mut programs = programs::reported(first().chain(own_pages()));
     programs::complete(&mut programs, &answers, &caller.connector, answer_timeout).await;
     let is_ours = |it: &&StatusReport| programs.get(&it.observer) != Some(&Program::OtherCluster);
-    let reports = || own_pages().chain(first()).map(|page| &page.report).filter(is_ours);
+    let reports = || own_pages().chain(first()).filter(is_ours);
     let members = answers.iter().map(|answer| known(answer, reports())).collect();
     Ok(Survey { answers, members, programs, strangers, page })
 }
@@ -120,12 +118,9 @@ impl Survey {
     /// Whether a member waits with the data of etcd. Another member answers at its client URL meanwhile.
     pub(in crate::client) fn is_waiting(&self, id: u64) -> bool {
         let id = format!("{id:x}");
-        let says_so = |page: &StatusPage| page.programs.get(&id) == Some(&Program::Waiting);
-        let own_page = self
-            .answers
-            .iter()
-            .filter_map(|it| it.page.as_ref())
-            .find(|it| it.report.observer == id);
+        let says_so = |page: &StatusReport| page.programs.get(&id) == Some(&Program::Waiting);
+        let own_page =
+            self.answers.iter().filter_map(|it| it.page.as_ref()).find(|it| it.observer == id);
         self.programs.get(&id) == Some(&Program::Waiting) || own_page.is_some_and(says_so)
     }
 
@@ -154,7 +149,7 @@ impl Process {
     async fn still_runs(&self, caller: &Caller) -> bool {
         let answer = reports(caller, std::slice::from_ref(&self.endpoint)).join_next().await;
         let Some(Ok(Some((endpoint, page)))) = answer else { return false };
-        Self::of(endpoint, &page.report).as_ref() == Some(self)
+        Self::of(endpoint, &page).as_ref() == Some(self)
     }
 }
 
@@ -177,7 +172,7 @@ async fn is_duplicate(
 /// The page of an endpoint.
 struct Received {
     endpoint: Endpoint,
-    page: StatusPage,
+    page: StatusReport,
     took: Duration,
 }
 
@@ -191,12 +186,12 @@ async fn best_report(
     let (began, mut asking) = (Instant::now(), reports(caller, endpoints));
     let (mut end, mut received) = (began + within, Vec::<Received>::new());
     let with_leader_of = |all: &[Received], with: &Received| {
-        let leader = leader_of(&with.page.report);
-        all.iter().filter(|it| leader.is_some() && leader_of(&it.page.report) == leader).count()
+        let leader = leader_of(&with.page);
+        all.iter().filter(|it| leader.is_some() && leader_of(&it.page) == leader).count()
     };
     while let Ok(Some(answer)) = timeout_at(end, asking.join_next()).await {
         if let Ok(Some((endpoint, page))) = answer
-            && observer(&page.report).is_some_and(|it| it.votes && !it.is_witness)
+            && observer(&page).is_some_and(|it| it.votes && !it.is_witness)
         {
             received.push(Received { endpoint, page, took: began.elapsed() });
             end = end.min(Instant::now() + ANSWER_TIMEOUT);
@@ -218,13 +213,13 @@ async fn best_report(
 }
 
 /// Whether the member with this page counts the other one among the members of its cluster.
-fn accepts(page: &StatusPage, other: &StatusPage) -> bool {
-    let id = &other.report.observer;
-    page.report.members.iter().any(|member| member.id == *id)
+fn accepts(page: &StatusReport, other: &StatusReport) -> bool {
+    let id = &other.observer;
+    page.members.iter().any(|member| member.id == *id)
         && page.programs.get(id) != Some(&Program::OtherCluster)
 }
 
-fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, StatusPage)>> {
+fn reports(caller: &Caller, endpoints: &[Endpoint]) -> JoinSet<Option<(Endpoint, StatusReport)>> {
     let report = |endpoint: &Endpoint| {
         let (connector, endpoint) = (caller.connector.clone(), endpoint.clone());
         async move {
@@ -361,7 +356,7 @@ async fn is_heard(caller: &Caller, everyone: &[Endpoint], id: &str, within: Dura
     let mut asking = reports(caller, everyone);
     let heard = async {
         while let Some(answer) = asking.join_next().await {
-            let Ok(Some((_, StatusPage { report, .. }))) = answer else { continue };
+            let Ok(Some((_, report))) = answer else { continue };
             let facts = observer(&report).and_then(|it| it.facts.as_ref());
             let link = facts.and_then(|facts| facts.links.iter().find(|link| link.to == id));
             let heard = link.and_then(|link| link.heard_ms).map(Duration::from_millis);

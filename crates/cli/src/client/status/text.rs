@@ -49,7 +49,7 @@ fn problems(verdict: &Verdict) -> String {
     for problem in &verdict.problems {
         text += &wrap("* ", &problem.text);
         text += &wrap("  ", &problem.remedy);
-        text += &wrap("  ", &format!("See {MANUAL}#{}", problem.name()));
+        text += &wrap("  ", &format!("See {MANUAL}#{}", problem.cause.name()));
     }
     text
 }
@@ -116,7 +116,7 @@ fn states(answers: &[Answer], verdict: &Verdict) -> Table {
             Err(_) if answer.contact == Contact::Connected => "unknown",
             Err(_) => "unreachable",
         };
-        let role = apart(answer, verdict).map_or(role, driftless_diagnosis::Problem::name);
+        let role = apart(answer, verdict).map_or(role, |problem| problem.cause.name());
         let number = |of: fn(&pb::StatusResponse) -> u64| {
             status(answer).map_or_else(dash, |status| of(status).to_string())
         };

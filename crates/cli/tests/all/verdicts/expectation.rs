@@ -75,7 +75,7 @@ impl Expected {
     fn compare_verdict(&self, source: &str, verdict: &Verdict) -> Result<(), String> {
         let problems = verdict.problems.iter();
         let mut problems: Vec<_> =
-            problems.map(|it| (it.cause, it.member.clone().unwrap_or_default())).collect();
+            problems.map(|it| (it.cause.clone(), it.member.clone().unwrap_or_default())).collect();
         problems.sort();
         let found = (verdict.state, verdict.survives, &problems);
         if found == (self.state, self.survives, &self.problems) {

@@ -115,6 +115,7 @@ impl HostConsensus {
         match action {
             HostAction::Member(group, action) => self.execute_for_member(group, action),
             HostAction::Dial(peer, address) => self.dialler.dial(peer, address),
+            HostAction::LookUp(own, address) => self.dialler.look_up(own, address),
             HostAction::HangUp(peer) => {
                 self.dialler.hang_up(peer);
                 self.counters.forget_peer(peer);

@@ -7,7 +7,7 @@
 use crate::node::Node;
 use crate::port::Action;
 use driftless_raft::progress::Flow;
-use driftless_raft::{DriverInput, Index, Input, Moment, NodeId, Role, Term, Time, inform};
+use driftless_raft::{Index, Input, Moment, NodeId, Role, Term, Time};
 
 /// A leader steps down after this many election timeouts without progress.
 const STANDSTILL_TIMEOUTS: u64 = 4;
@@ -67,7 +67,7 @@ impl Node {
             && self.could_others_commit(now, &standstill)
         {
             self.name_successors(now);
-            inform(&mut self.raft, DriverInput::Resign);
+            self.inform(Input::Resign);
             self.step(moment, Input::Wake, actions);
         }
     }

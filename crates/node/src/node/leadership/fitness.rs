@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 use crate::port::{Action, Report, Unfit};
-use driftless_codec::{Fitness, PeerMessage};
+use driftless_codec::{Fitness, PeerFrame};
 use driftless_raft::{Moment, NodeId, Role, Time};
 
 impl Node {
@@ -63,7 +63,7 @@ impl Node {
         let fitness = Fitness { is_unfit: unfit.is_some(), rank: self.options.raft.election_rank };
         if std::mem::replace(&mut self.leadership.announced, fitness) != fitness {
             for &peer in self.peers.reached().keys() {
-                self.peers.send_message(peer, &PeerMessage::Fitness(fitness), actions);
+                self.peers.send(peer, &PeerFrame::Fitness(fitness), actions);
             }
         }
     }
@@ -72,7 +72,7 @@ impl Node {
     pub(in crate::node) fn repeat_fitness(&self, peer: NodeId, actions: &mut Vec<Action>) {
         let fitness = self.leadership.announced;
         if fitness != Fitness::default() {
-            self.peers.send_message(peer, &PeerMessage::Fitness(fitness), actions);
+            self.peers.send(peer, &PeerFrame::Fitness(fitness), actions);
         }
     }
 

@@ -3,7 +3,7 @@
 
 use crate::node::Node;
 use crate::port::{Action, Report};
-use driftless_codec::{ApplyProbe, PeerMessage};
+use driftless_codec::{ApplyProbe, PeerFrame};
 use driftless_raft::{Moment, NodeId, Role, Time};
 
 impl Node {
@@ -16,10 +16,10 @@ impl Node {
             self.slow_apply.asked(now);
             // Members cut their batches differently. A voter that has applied only a part of this
             // batch may be about to begin the slow command.
-            let question = PeerMessage::ApplyProbe(ApplyProbe::Question(self.applier.last_begun()));
+            let question = PeerFrame::ApplyProbe(ApplyProbe::Question(self.applier.last_begun()));
             let members = self.raft.membership();
             for &voter in members.voters.iter().filter(|id| **id != me && members.may_lead(**id)) {
-                self.peers.send_message(voter, &question, actions);
+                self.peers.send(voter, &question, actions);
             }
         }
     }
@@ -50,8 +50,8 @@ impl Node {
                         && !self.snapshots.is_saving()
                 };
                 if is_fit && last <= self.applier.applied().index {
-                    let confirmation = PeerMessage::ApplyProbe(ApplyProbe::Confirmation(last));
-                    self.peers.send_message(peer, &confirmation, actions);
+                    let confirmation = PeerFrame::ApplyProbe(ApplyProbe::Confirmation(last));
+                    self.peers.send(peer, &confirmation, actions);
                 }
             }
             ApplyProbe::Confirmation(last) => {

@@ -2,7 +2,7 @@
 
 use crate::node::Node;
 use driftless_raft::progress::{Flow, Progress};
-use driftless_raft::{DriverInput, GroupId, Index, NodeId, Time, inform};
+use driftless_raft::{GroupId, Index, Input, NodeId, Time};
 use std::cmp::Reverse;
 
 /// A host's order of the voters of a group. The voter with the lowest number should lead.
@@ -93,6 +93,6 @@ impl Node {
     /// Gives the order to the algorithm, which is about to end this leadership itself.
     pub(super) fn name_successors(&mut self, now: Time) {
         let order = self.successors(now).collect();
-        inform(&mut self.raft, DriverInput::Successors(order));
+        self.inform(Input::Successors(order));
     }
 }

@@ -330,8 +330,6 @@ impl Cluster {
                     member.reports.push(report);
                     None
                 }
-                // The simulator and the tests with sockets cover lookups.
-                Action::Dial { peer, .. } if peer.0 == id => None,
                 Action::Dial { peer, address } => {
                     let id_part = address.split('/').next().unwrap_or_default();
                     assert_eq!(
@@ -350,7 +348,11 @@ impl Cluster {
                     member.dials.remove(&peer.0);
                     None
                 }
-                Action::StatusChanged | Action::MembersChanged | Action::ReachedChanged => None,
+                // The simulator and the tests with sockets cover lookups.
+                Action::LookUp { .. }
+                | Action::StatusChanged
+                | Action::MembersChanged
+                | Action::ReachedChanged => None,
                 Action::Stop(reason) => {
                     member.stopped = Some(reason);
                     None

@@ -2,8 +2,8 @@
 
 use crate::one_member::{BOB, CAROL, ME, Member, at, elected, follower, heard_by, plain, stored};
 use driftless_raft::{
-    Change, Config, DriverInput, Effect, Index, Input, Membership, MembershipEntry, Message,
-    NodeId, Promotion, Round, Term, TermRange, inform,
+    Change, Config, Effect, Index, Input, Membership, MembershipEntry, Message, NodeId, Promotion,
+    Round, Term, TermRange,
 };
 
 /// Sends the entries from 5 to `last`; entry 5 is a membership. Returns whether it is reported to
@@ -41,7 +41,7 @@ fn only_a_forced_change_promotes_a_learner_whose_program_is_too_old() {
             membership.learners.insert(CAROL);
             let mut me = elected(Config { promotion, ..plain() }, membership);
             if is_too_old {
-                inform(&mut me.raft, DriverInput::TooOld([CAROL].into()));
+                me.step(Input::TooOld([CAROL].into()));
             }
             me.use_permissions();
             for peer in [BOB, CAROL] {

@@ -4,8 +4,8 @@ use crate::one_member::{
     BOB, CAROL, ME, Member, TIMEOUT, append, at, elected, heard_by, plain, sent, started, stored,
 };
 use driftless_raft::{
-    Change, ChangeRefusal, Config, DriverInput, Effect, Index, Input, Membership, Message, NodeId,
-    ReadId, Restored, Role, Round, Term, TermRange, Time, inform,
+    Change, ChangeRefusal, Config, Effect, Index, Input, Membership, Message, NodeId, ReadId,
+    Restored, Role, Round, Term, TermRange, Time,
 };
 
 const BEAT: u64 = TIMEOUT / 10;
@@ -212,7 +212,7 @@ fn a_leader_that_wakes_up_changes_the_members_only_when_their_quorum_has_answere
     for carol_answers in [true, false] {
         let mut me = quiesced();
         me.now = me.now.after(100 * TIMEOUT);
-        assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::TermNotCommitted));
+        assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::AwaitsAnswers));
         me.step(Input::Wake);
         let heard: &[NodeId] = if carol_answers { &[BOB, CAROL] } else { &[BOB] };
         beat(&mut me, 3, heard);
@@ -220,7 +220,7 @@ fn a_leader_that_wakes_up_changes_the_members_only_when_their_quorum_has_answere
             assert_eq!(remove_bob(&mut me), None);
             continue;
         }
-        assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::TermNotCommitted));
+        assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::AwaitsAnswers));
         for round in 4..=13 {
             beat(&mut me, round, heard);
         }
@@ -231,7 +231,7 @@ fn a_leader_that_wakes_up_changes_the_members_only_when_their_quorum_has_answere
 #[test]
 fn a_leader_that_has_quiesced_without_a_member_does_not_wait_for_its_answer() {
     let mut me = quiesced();
-    inform(&mut me.raft, DriverInput::Connected([BOB].into()));
+    me.step(Input::Connected([BOB].into()));
     me.now = me.now.after(100 * TIMEOUT);
     assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::QuorumUnreachable));
 }
@@ -240,10 +240,10 @@ fn a_leader_that_has_quiesced_without_a_member_does_not_wait_for_its_answer() {
 #[test]
 fn a_repeated_change_is_refused_in_the_end_if_a_connected_member_is_silent() {
     let mut me = quiesced();
-    inform(&mut me.raft, DriverInput::Connected([BOB, CAROL].into()));
+    me.step(Input::Connected([BOB, CAROL].into()));
     me.now = me.now.after(100 * TIMEOUT);
     for round in 2..=11 {
-        assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::TermNotCommitted), "round {round}");
+        assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::AwaitsAnswers), "round {round}");
         beat(&mut me, round, &[BOB]);
     }
     assert_eq!(remove_bob(&mut me), Some(ChangeRefusal::QuorumUnreachable));
@@ -258,10 +258,10 @@ fn a_leader_that_wakes_up_promotes_a_learner_only_when_the_learner_has_answered(
     me.now = me.now.after(100 * TIMEOUT);
 
     let promote = Change::Promote(CAROL);
-    assert_eq!(refusal_of(&mut me, promote), Some(ChangeRefusal::TermNotCommitted));
+    assert_eq!(refusal_of(&mut me, promote), Some(ChangeRefusal::AwaitsAnswers));
     me.step(Input::Wake);
     beat(&mut me, 3, &[BOB]);
-    assert_eq!(refusal_of(&mut me, promote), Some(ChangeRefusal::TermNotCommitted));
+    assert_eq!(refusal_of(&mut me, promote), Some(ChangeRefusal::AwaitsAnswers));
     beat(&mut me, 4, &[BOB, CAROL]);
     assert_eq!(refusal_of(&mut me, promote), None);
 }

@@ -20,7 +20,7 @@ pub(super) fn cluster(text: &mut MetricsText, report: &StatusReport) {
     let name = "driftless_problem";
     text.head(name, "gauge", "1 for each problem of the verdict.");
     // Members may have the same name, but a series must be unique.
-    let problems = verdict.problems.iter().map(|it| (it.name(), it.member.as_deref()));
+    let problems = verdict.problems.iter().map(|it| (it.cause.name(), it.member.as_deref()));
     for (cause, member) in problems.collect::<BTreeSet<_>>() {
         let member = label(member.unwrap_or_default());
         text.sample(name, &format!("cause=\"{cause}\",member=\"{member}\""), 1);

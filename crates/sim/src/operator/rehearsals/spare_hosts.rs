@@ -197,7 +197,9 @@ impl SpareHosts {
                 }
             }
             HostAction::Close(link) => self.close(link),
-            HostAction::Dial(peer, _) => _ = self.host(id).dialled.insert(peer),
+            HostAction::Dial(peer, _) | HostAction::LookUp(peer, _) => {
+                self.host(id).dialled.insert(peer);
+            }
             HostAction::HangUp(peer) => _ = self.host(id).dialled.remove(&peer),
             HostAction::Stop(reason) => return Err(failed(format!("host {id} stops: {reason}"))),
             _ => {}
