@@ -4,7 +4,7 @@ use crate::BoxedFuture;
 use crate::copy_error::CopyError;
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, MaintenanceClient};
-use driftless_client::{Candidates, Cluster, Error, describe, is_unanswered};
+use driftless_client::{Candidates, Cluster, Error, NoAnswer, is_unanswered};
 use driftless_etcd_files::snapshot::{Integrity, verify};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
@@ -59,7 +59,7 @@ pub fn save_snapshot<'a>(
     })
 }
 
-/// Whether a member has advised a recovery itself. The members of all releases say that only in the text of a status.
+/// Whether a member has advised a recovery itself. Members of 0.1.7 say that only in the text of a status.
 fn names_recovery(error: &Error) -> bool {
     error.to_string().contains("driftless recover")
 }
@@ -103,7 +103,7 @@ pub(crate) async fn receive(cluster: &Cluster, what: &str, path: &Path) -> Resul
         match receive_from(channel, path).await {
             Ok(bytes) => return Ok(bytes),
             Err(ReceiveError::Member(status)) if is_unanswered(&status) => {
-                tried.push((endpoint, describe(&status)));
+                tried.push((endpoint, NoAnswer::of_status(&status)));
             }
             Err(ReceiveError::Member(status)) => {
                 return Err(Error::refused(what, endpoint, status).into());

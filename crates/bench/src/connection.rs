@@ -184,7 +184,7 @@ async fn token(
     connector: &Connector,
     within: Duration,
 ) -> Result<Option<HeaderValue>, String> {
-    match connector.log_in(endpoint, within).await? {
+    match connector.log_in(endpoint, within).await.map_err(|reason| reason.to_string())? {
         Login::Token(token) => Ok(HeaderValue::from_bytes(token.as_bytes()).ok()),
         Login::Anonymous => Ok(None),
         Login::Refused(status) => Err(describe(&status)),

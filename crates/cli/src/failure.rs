@@ -5,6 +5,7 @@ use clap::error::ErrorKind;
 use driftless_api::error_texts;
 use driftless_api::escape::escape_within_lines;
 use driftless_backup::{BackupError, CopyError};
+use driftless_client::are_all_refused;
 use driftless_member::VerifyError;
 use serde_json::json;
 use std::fmt::{self, Display};
@@ -105,9 +106,8 @@ impl Display for Failure {
 impl From<driftless_client::Error> for Failure {
     fn from(error: driftless_client::Error) -> Self {
         let kind = if error.is_unanswered() { Self::Unreachable } else { Self::Failed };
-        let is_refused = |(_, why): &(_, String)| why.starts_with("Connection refused");
         match &error {
-            driftless_client::Error::Unreachable { tried, .. } if tried.iter().all(is_refused) => {
+            driftless_client::Error::Unreachable { tried, .. } if are_all_refused(tried) => {
                 kind(format!("{error}\n{}", where_members_run(Path::new("/"))))
             }
             // etcd's API names this refusal only by its text.

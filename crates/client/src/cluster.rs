@@ -8,7 +8,7 @@ use crate::status::{
     describe, has_no_leader, is_from_learner, is_from_witness, is_refused_by_tls, is_unanswered,
     is_unhealthy_cluster,
 };
-use crate::{Connector, Endpoint, Error};
+use crate::{Connector, Endpoint, Error, NoAnswer};
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, KvClient};
 use std::cell::Cell;
@@ -228,9 +228,12 @@ impl Cluster {
                 CallKind::Read | CallKind::Wait => is_unanswered(&status),
             };
             if can_repeat {
-                let cause =
-                    if needs_leader || has_no_leader(&status) { "" } else { "it has no leader; " };
-                tried.push((endpoint, format!("{cause}{}", describe(&status))));
+                let reason = if needs_leader || has_no_leader(&status) {
+                    NoAnswer::of_status(&status)
+                } else {
+                    NoAnswer::Other(format!("it has no leader; {}", describe(&status)))
+                };
+                tried.push((endpoint, reason));
             } else if is_unanswered(&status) && !is_unhealthy_cluster(&status) {
                 let (operation, endpoint) = (what.to_owned(), endpoint.clone());
                 return Err(Error::Unconfirmed { operation, endpoint, status: Box::new(status) });
@@ -242,7 +245,7 @@ impl Cluster {
             if tried.is_empty() {
                 return Err(Error::refused(what, endpoint, status));
             }
-            tried.push((endpoint, describe(&status)));
+            tried.push((endpoint, NoAnswer::of_status(&status)));
         }
         Err(Error::unreachable(what, tried))
     }
@@ -260,7 +263,7 @@ impl Cluster {
                         Ok(()) => return Ok(()),
                         Err(status) if is_unanswered(&status) => {
                             last_contact = Some(Instant::now());
-                            describe(&status)
+                            NoAnswer::of_status(&status)
                         }
                         Err(status) => return Err(Error::refused(what, endpoint, status)),
                     },
@@ -280,7 +283,7 @@ impl Cluster {
         &self,
         member: &Candidate<'_>,
         call: ErasedCall<'_>,
-    ) -> Result<Result<(), Status>, String> {
+    ) -> Result<Result<(), Status>, NoAnswer> {
         let channel = member.connect().await?;
         let sent_at = Instant::now();
         // The client enforces the deadline of the request. This timeout is for answers that

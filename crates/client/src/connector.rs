@@ -1,7 +1,7 @@
 //! Opens connections to members, with or without TLS.
 
+use crate::NoAnswer;
 use crate::login::Credentials;
-use crate::status::{describe, root_cause};
 use crate::{Endpoint, Error};
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, HealthClient, Login};
@@ -24,7 +24,7 @@ const KEEPALIVE: Duration = Duration::from_secs(10);
 
 /// A connection, or the reason why there is none. It is boxed so that only this package compiles the
 /// code that connects.
-type Connecting<'a, T> = Pin<Box<dyn Future<Output = Result<T, String>> + Send + 'a>>;
+type Connecting<'a, T> = Pin<Box<dyn Future<Output = Result<T, NoAnswer>> + Send + 'a>>;
 
 /// Opens connections to members.
 #[derive(Clone, Debug)]
@@ -155,22 +155,24 @@ impl Connector {
         &self,
         endpoint: &Endpoint,
         within: Duration,
-    ) -> Result<Channel, String> {
+    ) -> Result<Channel, NoAnswer> {
         let within = self.dial_timeout.unwrap_or(within);
         let probing = async {
             let channel = self.channel(endpoint, within).await?;
             let mut client = HealthClient::new(channel.clone());
             match client.check(pb::HealthCheckRequest::default()).await {
                 // An error without a source comes from the member.
-                Err(status) if status.source().is_some() => Err(describe(&status)),
+                Err(status) if status.source().is_some() => Err(NoAnswer::of_status(&status)),
                 _ => Ok(channel),
             }
         };
         let probed = timeout(within, probing).await;
-        probed.unwrap_or_else(|_| Err(format!("no answer within {} s", within.as_secs_f64())))
+        probed.unwrap_or_else(|_| {
+            Err(NoAnswer::Other(format!("no answer within {} s", within.as_secs_f64())))
+        })
     }
 
-    async fn channel(&self, endpoint: &Endpoint, within: Duration) -> Result<Channel, String> {
+    async fn channel(&self, endpoint: &Endpoint, within: Duration) -> Result<Channel, NoAnswer> {
         let open = || self.connect_channel(endpoint, self.dial_timeout.unwrap_or(within));
         match &self.shared {
             Some(shared) => shared.get_or_try_init(open).await.cloned(),
@@ -182,12 +184,13 @@ impl Connector {
         &self,
         endpoint: &Endpoint,
         within: Duration,
-    ) -> Result<Channel, String> {
+    ) -> Result<Channel, NoAnswer> {
         if !self.uses_tls(endpoint) {
             return connect(endpoint, within).await;
         }
         let origin = format!("https://{endpoint}").parse();
-        let origin = origin.map_err(|error: http::uri::InvalidUri| error.to_string())?;
+        let origin =
+            origin.map_err(|error: http::uri::InvalidUri| NoAnswer::Other(error.to_string()))?;
         let builder = channel_builder(endpoint, within)?.origin(origin);
         // With `shared`, the connection would keep itself alive.
         let (connector, endpoint) = (Self { shared: None, ..self.clone() }, endpoint.clone());
@@ -213,9 +216,9 @@ pub fn connect(endpoint: &Endpoint, within: Duration) -> Connecting<'_, Channel>
 fn channel_builder(
     endpoint: &Endpoint,
     within: Duration,
-) -> Result<tonic::transport::Endpoint, String> {
+) -> Result<tonic::transport::Endpoint, NoAnswer> {
     let builder = tonic::transport::Endpoint::from_shared(canonical(&format!("http://{endpoint}")))
-        .map_err(|error| error.to_string())?
+        .map_err(|error| NoAnswer::Other(error.to_string()))?
         .connect_timeout(within)
         .tcp_nodelay(true)
         .http2_keep_alive_interval(KEEPALIVE)
@@ -231,11 +234,11 @@ fn channel_builder(
 async fn opened(
     within: Duration,
     connecting: impl Future<Output = Result<Channel, tonic::transport::Error>>,
-) -> Result<Channel, String> {
+) -> Result<Channel, NoAnswer> {
     match timeout(within, connecting).await {
         Ok(Ok(channel)) => Ok(channel),
-        Ok(Err(error)) => Err(root_cause(&error)),
-        Err(_) => Err(format!("no connection within {} s", within.as_secs_f64())),
+        Ok(Err(error)) => Err(NoAnswer::of_transport(&error)),
+        Err(_) => Err(NoAnswer::Other(format!("no connection within {} s", within.as_secs_f64()))),
     }
 }
 

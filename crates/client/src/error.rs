@@ -1,7 +1,7 @@
 //! [`Error`]: why an operation of the client failed.
 
-use crate::Endpoint;
 use crate::status::describe;
+use crate::{Endpoint, NoAnswer, are_all_refused};
 use driftless_tls::LoadError;
 use std::fmt::Write as _;
 use std::io;
@@ -17,7 +17,7 @@ pub enum Error {
     Refused { operation: String, endpoint: Endpoint, status: Box<Status> },
     /// No member answered. A write was not executed. `tried` has the reason for each member.
     #[error("{operation}: no member answered\n{}", reasons(operation, tried))]
-    Unreachable { operation: String, tried: Vec<(Endpoint, String)> },
+    Unreachable { operation: String, tried: Vec<(Endpoint, NoAnswer)> },
     /// A write was sent, and its result is unknown.
     #[error(
         "{operation}: {endpoint} did not confirm the request: {}\n\
@@ -62,22 +62,22 @@ impl Error {
     }
 
     #[doc(hidden)]
-    pub fn unreachable(operation: &str, tried: Vec<(&Endpoint, String)>) -> Self {
+    pub fn unreachable(operation: &str, tried: Vec<(&Endpoint, NoAnswer)>) -> Self {
         let tried = tried.into_iter().map(|(endpoint, reason)| (endpoint.clone(), reason));
         Self::Unreachable { operation: operation.to_owned(), tried: tried.collect() }
     }
 }
 
 /// The reason of each member, and the remedy.
-fn reasons(operation: &str, tried: &[(Endpoint, String)]) -> String {
+fn reasons(operation: &str, tried: &[(Endpoint, NoAnswer)]) -> String {
     let mut text = String::new();
     for (endpoint, reason) in tried {
         writeln!(text, "  {endpoint}: {reason}").expect("writing to a String");
     }
-    if tried.iter().all(|(_, reason)| reason.starts_with("Connection refused")) {
+    if are_all_refused(tried) {
         text.push_str("Is the cluster running? --endpoints selects its members.");
-    // Otherwise a member has said why it does not serve.
-    } else if !tried.iter().any(|(_, reason)| reason.contains("driftless: ")) {
+    // Otherwise a member has said why it does not serve. Its status has no code for that, only this prefix.
+    } else if !tried.iter().any(|(_, reason)| reason.to_string().contains("driftless: ")) {
         text.push_str("Is a majority of the members up, and reachable from here?");
         if operation != "status" {
             text.push_str(" `driftless status` shows their state.");

@@ -36,6 +36,7 @@ mod http1;
 mod lease;
 mod login;
 mod member_sessions;
+mod no_answer;
 mod page;
 mod revisions;
 #[doc(hidden)]
@@ -51,6 +52,7 @@ pub use endpoint::{Endpoint, InvalidEndpoint};
 pub use error::Error;
 pub use http1::fetch_body;
 pub use lease::LeaseSession;
+pub use no_answer::{NoAnswer, are_all_refused};
 pub use revisions::{RevisionEvents, Revisions, RevisionsError};
 pub use wire::Wire;
 #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! Authenticates the user of a connection, and keeps the token for further ones.
 
+use crate::NoAnswer;
 use crate::status::is_unanswered;
 use driftless_api::AuthenticateRequest;
 use driftless_api::client::{AuthClient, Login};
@@ -43,7 +44,7 @@ impl Credentials {
         &self,
         channel: &Channel,
         within: Duration,
-    ) -> Result<Login, String> {
+    ) -> Result<Login, NoAnswer> {
         let mut issued = self.issued.lock().await;
         if let Some((since, login)) = &*issued
             && since.elapsed() < TOKEN_AGE_MAX
@@ -56,24 +57,28 @@ impl Credentials {
         request.set_timeout(within.mul_f64(0.9));
         let mut client = AuthClient::new(channel.clone());
         let answer = timeout(within, client.authenticate(request)).await;
-        let login = match answer.map_err(|_| "the user was not authenticated in time".to_owned())? {
-            Ok(response) => {
-                let token = response.into_inner().token.parse();
-                Login::Token(token.map_err(|error: InvalidMetadataValue| error.to_string())?)
-            }
-            // As in etcdctl, the user does not matter then.
-            Err(status) if status.message() == driftless_api::error_texts::AUTH_NOT_ENABLED => {
-                Login::Anonymous
-            }
-            // Another member may answer. A learner checks no passwords.
-            Err(status)
-                if is_unanswered(&status)
-                    || status.message() == driftless_api::error_texts::LEARNER =>
-            {
-                return Err(status.message().to_owned());
-            }
-            Err(status) => Login::Refused(status),
-        };
+        let too_late = |_| NoAnswer::Other("the user was not authenticated in time".to_owned());
+        let login =
+            match answer.map_err(too_late)? {
+                Ok(response) => {
+                    let token = response.into_inner().token.parse();
+                    Login::Token(token.map_err(|error: InvalidMetadataValue| {
+                        NoAnswer::Other(error.to_string())
+                    })?)
+                }
+                // As in etcdctl, the user does not matter then.
+                Err(status) if status.message() == driftless_api::error_texts::AUTH_NOT_ENABLED => {
+                    Login::Anonymous
+                }
+                // Another member may answer. A learner checks no passwords.
+                Err(status)
+                    if is_unanswered(&status)
+                        || status.message() == driftless_api::error_texts::LEARNER =>
+                {
+                    return Err(NoAnswer::Other(status.message().to_owned()));
+                }
+                Err(status) => Login::Refused(status),
+            };
         *issued = Some((Instant::now(), login.clone()));
         Ok(login)
     }

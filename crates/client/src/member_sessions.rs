@@ -5,8 +5,8 @@
 //! leases. So a *session* uses one member, begins with a linearizable read there, and ends as soon as
 //! that process or its leader is gone. Each session compares the cluster with the copy again.
 
-use crate::status::{describe, is_unanswered};
-use crate::{Candidates, Cluster, Endpoint, Error};
+use crate::status::is_unanswered;
+use crate::{Candidates, Cluster, Endpoint, Error, NoAnswer};
 use driftless_api as pb;
 use driftless_api::client::WatchClient;
 use driftless_api::watch_request::RequestUnion;
@@ -25,12 +25,9 @@ pub struct MemberSessions<'a> {
 }
 
 /// Why a session with a member did not begin.
-#[derive(Debug, thiserror::Error)]
 enum NotBegun {
-    #[error(transparent)]
     Refused(Error),
-    #[error("{0}")]
-    Unanswered(String),
+    Unanswered(NoAnswer),
 }
 
 impl<'a> MemberSessions<'a> {
@@ -51,7 +48,7 @@ impl<'a> MemberSessions<'a> {
             let endpoint = candidate.endpoint;
             self.next = candidate.number + 1;
             if let Some(reason) = candidate.failure() {
-                tried.push((endpoint, NotBegun::Unanswered(reason.to_owned())));
+                tried.push((endpoint, NotBegun::Unanswered(reason.clone())));
                 continue;
             }
             let member = self.cluster.only(endpoint);
@@ -84,8 +81,11 @@ impl<'a> MemberSessions<'a> {
         {
             return Err(refusal);
         }
-        let tried: Vec<_> =
-            tried.into_iter().map(|(member, why)| (member, why.to_string())).collect();
+        let reason = |failure| match failure {
+            NotBegun::Refused(error) => NoAnswer::Other(error.to_string()),
+            NotBegun::Unanswered(reason) => reason,
+        };
+        let tried = tried.into_iter().map(|(member, failure)| (member, reason(failure))).collect();
         Err(Error::unreachable(self.what, tried))
     }
 
@@ -107,13 +107,13 @@ impl<'a> MemberSessions<'a> {
             Ok(Err(status)) if !is_unanswered(&status) => {
                 return Err(NotBegun::Refused(Error::refused(self.what, endpoint, status)));
             }
-            Ok(Err(status)) => return Err(NotBegun::Unanswered(describe(&status))),
-            Err(_) => return Err(NotBegun::Unanswered("no answer".to_owned())),
+            Ok(Err(status)) => return Err(NotBegun::Unanswered(NoAnswer::of_status(&status))),
+            Err(_) => return Err(NotBegun::Unanswered(NoAnswer::Other("no answer".to_owned()))),
         };
         match member.current_header(self.what).await {
-            Err(error) if error.is_unanswered() => {
-                Err(NotBegun::Unanswered("no majority confirms its state".to_owned()))
-            }
+            Err(error) if error.is_unanswered() => Err(NotBegun::Unanswered(NoAnswer::Other(
+                "no majority confirms its state".to_owned(),
+            ))),
             header => Ok((stream, header.map_err(NotBegun::Refused)?)),
         }
     }

@@ -4,8 +4,8 @@
 //! One member sends them. If the connection is lost, or the member has lost the leader, another one
 //! continues with the next revision.
 
-use crate::status::{describe, has_no_leader, is_unanswered};
-use crate::{Candidate, Candidates, Cluster, Endpoint, Error};
+use crate::status::{has_no_leader, is_unanswered};
+use crate::{Candidate, Candidates, Cluster, Endpoint, Error, NoAnswer};
 use driftless_api as pb;
 use driftless_api::client::WatchClient;
 use driftless_api::watch_request::RequestUnion;
@@ -65,7 +65,7 @@ pub struct Revisions<'a> {
 /// Why a watch at one member ended.
 enum WatchEnd {
     /// It can continue at another member.
-    Lost(String),
+    Lost(NoAnswer),
     Failed(RevisionsError),
 }
 
@@ -112,7 +112,7 @@ impl<'a> Revisions<'a> {
                     Ok(()) => continue,
                     Err(error) => WatchEnd::Failed(error),
                 },
-                Ok(None) => WatchEnd::Lost("the stream ended".to_owned()),
+                Ok(None) => WatchEnd::Lost(NoAnswer::Other("the stream ended".to_owned())),
                 Err(status) => self.ended(status),
             };
             self.responses = None;
@@ -168,14 +168,16 @@ impl<'a> Revisions<'a> {
         });
         let (first, responses) = match started.await {
             Ok(Ok((Some(first), responses))) => (first, responses),
-            Ok(Ok((None, _))) => return Err(WatchEnd::Lost("the stream ended".to_owned())),
+            Ok(Ok((None, _))) => {
+                return Err(WatchEnd::Lost(NoAnswer::Other("the stream ended".to_owned())));
+            }
             Ok(Err(status)) => {
                 if has_no_leader(&status) {
                     self.last_contact = Some(Instant::now());
                 }
                 return Err(self.ended(status));
             }
-            Err(_) => return Err(WatchEnd::Lost("no answer".to_owned())),
+            Err(_) => return Err(WatchEnd::Lost(NoAnswer::Other("no answer".to_owned()))),
         };
         self.process(first)?;
         self.responses = Some(responses);
@@ -184,7 +186,7 @@ impl<'a> Revisions<'a> {
 
     fn ended(&self, status: Status) -> WatchEnd {
         if is_unanswered(&status) {
-            WatchEnd::Lost(describe(&status))
+            WatchEnd::Lost(NoAnswer::of_status(&status))
         } else {
             let failure = Error::refused(&self.what, self.current_endpoint(), status);
             WatchEnd::Failed(RevisionsError::Failed(failure))

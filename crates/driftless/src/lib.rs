@@ -226,7 +226,6 @@ pub mod internal {
     pub use crate::admin::client::{ask, export};
     pub use crate::admin::marks::{mark_as_replacement, mark_for_restore};
     pub use crate::admin::protocol::{AdminError, Request};
-    pub use crate::builder::without_admin_socket;
     pub use crate::host::recover_hosts;
     pub use crate::metrics_text::MetricsText;
     pub use crate::operations::leave::successors;

@@ -23,6 +23,7 @@ mod tls;
 use crate::config::MemberConfig;
 use crate::discovery::discover;
 use crate::error::ServeError;
+use crate::logger::etcd_messages;
 use crate::metrics::{AccessLog, Metrics};
 use crate::origin::origin;
 use crate::service::{Limits, Services};
@@ -91,8 +92,8 @@ pub async fn serve(
     let mut interrupt = signal(SignalKind::interrupt()).map_err(ServeError::System)?;
     let mut stopped = std::pin::pin!(async {
         tokio::select! {
-            _ = terminate.recv() => log::info!("received SIGTERM: stopping"),
-            _ = interrupt.recv() => log::info!("received SIGINT: stopping"),
+            _ = terminate.recv() => log::info!(label = etcd_messages::SIGNALLED; "received SIGTERM: stopping"),
+            _ = interrupt.recv() => log::info!(label = etcd_messages::SIGNALLED; "received SIGINT: stopping"),
             () = stopped => log::info!("stopping"),
         }
     });
@@ -214,7 +215,7 @@ async fn serve_once(
     // Writes the last calls.
     drop(access_log);
     if is_last && result.is_ok() {
-        log::info!("stopped");
+        log::info!(label = etcd_messages::STOPPED; "stopped");
     }
     result
 }
@@ -229,7 +230,7 @@ fn open_access_log(config: &MemberConfig) -> Result<Option<AccessLog>, ServeErro
 fn judge_end(config: &MemberConfig, ended: Result<(), NodeFailure>) -> Result<(), ServeError> {
     if let Err(NodeFailure::Stopped(StopReason::Removed)) = ended {
         log::warn!(
-            "this member was removed from the cluster and stops; it cannot return with its data directory {}",
+            label = etcd_messages::REMOVED; "this member was removed from the cluster and stops; it cannot return with its data directory {}",
             config.data_dir.display()
         );
         return Ok(());

@@ -2,6 +2,7 @@
 
 use driftless_host::DIRECTORY;
 use driftless_node::raft::GroupId;
+use std::sync::{Arc, OnceLock};
 
 /// A property that every simulation checks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -35,7 +36,7 @@ pub enum Property {
     AppliedIsDurable,
     /// Data that was acknowledged as durable survives a crash.
     DurableSurvives,
-    /// A command is applied at most as often as it was requested.
+    /// A command is applied at most as often as it was requested, and never after a refusal.
     AppliedAtMostOnce,
     /// In a cluster with a witness, an acknowledged write is on the disk of every data member
     /// that is reachable.
@@ -76,6 +77,9 @@ pub struct Failure {
     /// Details.
     pub detail: String,
 }
+
+/// A check inside a workload can only return a text, or panic. It names the violated property here first.
+pub(crate) type Violated = Arc<OnceLock<Property>>;
 
 /// The result of a check.
 pub(crate) type Check = Result<(), Breach>;

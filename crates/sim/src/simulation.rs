@@ -20,7 +20,7 @@ use crate::outage::Outage;
 use crate::plan::Sabotage;
 use crate::plan::distance::Distance;
 use crate::plan::scenario::Scenario;
-use crate::property::{Breach, Failure, Property};
+use crate::property::{Breach, Failure, Property, Violated};
 use crate::random::Random;
 use crate::report::RunReport;
 use crate::stall::Stall;
@@ -52,6 +52,7 @@ pub(crate) struct Setup<'a> {
     pub(crate) narrator: Option<Narrator<'a>>,
     pub(crate) observer: Option<&'a mut dyn Observer>,
     pub(crate) spoil: Option<Spoil<'a>>,
+    pub(crate) violated: Violated,
 }
 
 /// Runs a simulation to its end.
@@ -65,11 +66,13 @@ struct Simulation<'a> {
     outage: Outage,
     majority: HealthyMajority,
     final_checks: FinalChecks,
+    violated: Violated,
 }
 
 impl<'a> Simulation<'a> {
     fn new(setup: Setup<'a>) -> Self {
-        let Setup { mut scenario, workloads, distance, narrator, observer, spoil } = setup;
+        let Setup { mut scenario, workloads, distance, narrator, observer, spoil, violated } =
+            setup;
         let plan = &mut scenario.plan;
         if plan.sabotage == Some(Sabotage::HideDrift) {
             // One clock runs far slower than the others.
@@ -105,6 +108,7 @@ impl<'a> Simulation<'a> {
             outage,
             majority: HealthyMajority::default(),
             final_checks: FinalChecks::default(),
+            violated,
         }
     }
 
@@ -117,7 +121,7 @@ impl<'a> Simulation<'a> {
         });
         let System { mut cluster, clients, .. } = self.system;
         let failure = run.err().map(|Breach(property, detail)| Failure {
-            property,
+            property: self.violated.get().copied().unwrap_or(property),
             at_us: cluster.now,
             detail,
         });

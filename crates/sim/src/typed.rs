@@ -13,7 +13,7 @@ use crate::linearizable::Model;
 use crate::plan::Fault;
 
 use crate::plan::scenario::Scenario;
-use crate::property::{Failure, Property};
+use crate::property::{Failure, Property, Violated};
 use crate::random::{Random, hash_bytes};
 use crate::workload::{Ask, Request, Workload};
 use crate::world::World;
@@ -87,23 +87,13 @@ pub struct SimulationError {
     pub failure: Failure,
 }
 
-// These two failures of Driftless are found by the checks of the state machine.
-const APPLIED_TWICE: &str = "the request of a client was applied twice";
-const APPLIED_THOUGH_REFUSED: &str =
-    "a command was applied whose client was told that it has no effect";
-/// This mistake of the application ends a run with a panic.
-const NOT_ACCEPTED: &str = "no member accepts a generated command";
-
 /// Tells the user where to look for the cause.
 fn suspect(failure: &Failure) -> &'static str {
     const APPLICATION: &str = "This points to your application, its commands or its invariant.";
     const DRIFTLESS: &str =
         "This points to Driftless, not to your application. Please report it with the seed.";
-    let says = |text| failure.detail.contains(text);
     match failure.property {
-        Property::Machine if says(APPLIED_TWICE) || says(APPLIED_THOUGH_REFUSED) => DRIFTLESS,
         Property::Machine | Property::SameState => APPLICATION,
-        Property::NoPanic if says(NOT_ACCEPTED) => APPLICATION,
         Property::NoPanic => {
             "The panic has printed its file, which shows whether your application or Driftless has failed."
         }
@@ -128,9 +118,13 @@ pub fn typed_world<A: App>(
     invariant: Arc<Invariant<A>>,
 ) -> World<'_, Typed<A>, impl Workload<Typed<A>> + use<'_, A>> {
     fit_to_any_app(&mut scenario);
-    let callers =
-        move || Callers { command, invariant: invariant.clone(), ledger: Arc::default(), sent: 0 };
-    World::of_groups(scenario, callers).with_remote_clients(|callers| {
+    let violated = Violated::default();
+    let shared = violated.clone();
+    let callers = move || {
+        let ledger = Arc::new(Mutex::new(Ledger { violated: shared.clone(), ..Ledger::default() }));
+        Callers { command, invariant: invariant.clone(), ledger, sent: 0 }
+    };
+    World::of_groups(scenario, callers).reporting(violated).with_remote_clients(|callers| {
         Box::new(Callers {
             invariant: callers.invariant.clone(),
             ledger: callers.ledger.clone(),
@@ -184,6 +178,7 @@ struct Ledger {
     /// The newest agreement that a member has applied.
     agreed: Versions,
     events: EventLog,
+    violated: Violated,
 }
 
 fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {
@@ -203,7 +198,10 @@ impl Ledger {
             if let Some(Origin { session, sequence, .. }) = step.origin
                 && let Some(first) = self.applied.insert((session, sequence), step.number)
             {
-                return Err(format!("{APPLIED_TWICE}, first in step {first}"));
+                self.violated.get_or_init(|| Property::AppliedAtMostOnce);
+                return Err(format!(
+                    "the request of a client was applied twice, first in step {first}"
+                ));
             }
             return invariant(step.app)
                 .then_some(())
@@ -271,7 +269,11 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     fn examine(&self, _: &Reader<A>) -> Result<(), String> {
         let ledger = lock(&self.ledger);
         let unknown = ledger.applied.iter().find(|(it, _)| !ledger.acknowledged.contains(it));
-        unknown.map_or(Ok(()), |(_, step)| Err(format!("in step {step}, {APPLIED_THOUGH_REFUSED}")))
+        let Some((_, step)) = unknown else { return Ok(()) };
+        ledger.violated.get_or_init(|| Property::AppliedAtMostOnce);
+        Err(format!(
+            "in step {step}, a command was applied whose client was told that it has no effect"
+        ))
     }
 }
 
@@ -283,7 +285,8 @@ impl<A: App> RemoteApp for Callers<'_, A> {
             if is_refused { Ok(()) } else { admit::<A>(&encoded, None).map(drop) }
         });
         if let Err(error) = accepted {
-            panic!("{NOT_ACCEPTED}: {error}");
+            lock(&self.ledger).violated.get_or_init(|| Property::Machine);
+            panic!("no member accepts a generated command: {error}");
         }
         encoded.into()
     }
@@ -356,14 +359,30 @@ impl Model for Unrelated {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use driftless_typed::Context;
+
+    #[derive(Default, serde::Serialize, serde::Deserialize)]
+    struct Idle;
+
+    impl App for Idle {
+        type Command = u8;
+        type Reply = ();
+
+        fn apply(&mut self, _: Self::Command, _: &mut Context<Self>) {}
+    }
 
     #[test]
-    fn a_failure_of_driftless_does_not_point_to_the_application() {
-        for (property, detail) in [(Property::Liveness, ""), (Property::Machine, APPLIED_TWICE)] {
-            let failure = Failure { property, at_us: 0, detail: detail.into() };
-            assert!(
-                SimulationError { seed: 0, failure }.to_string().contains("points to Driftless")
-            );
-        }
+    fn a_check_inside_the_state_machine_can_point_to_driftless() {
+        let failure_with = |property: Option<Property>| {
+            let violated = Violated::default();
+            let world = typed_world::<Idle>(Scenario::draw(1), &|_| 0, Arc::new(|_| false));
+            if let Some(property) = property {
+                violated.get_or_init(|| property);
+            }
+            let failure = world.reporting(violated).run().failure.expect("the invariant fails");
+            SimulationError { seed: 1, failure }.to_string()
+        };
+        assert!(failure_with(None).contains("points to your application"));
+        assert!(failure_with(Some(Property::AppliedAtMostOnce)).contains("points to Driftless"));
     }
 }

@@ -9,6 +9,7 @@ use crate::observer::Observer;
 use crate::plan::Plan;
 use crate::plan::distance::Distance;
 use crate::plan::scenario::Scenario;
+use crate::property::Violated;
 use crate::simulation::{self, Setup};
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
@@ -41,6 +42,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     narrator: Option<Narrator<'a>>,
     observer: Option<&'a mut dyn Observer>,
     spoil: Option<Spoil<'a>>,
+    violated: Violated,
     machine: PhantomData<fn() -> M>,
 }
 
@@ -88,6 +90,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             narrator: None,
             observer: None,
             spoil: None,
+            violated: Violated::default(),
             machine: PhantomData,
         }
     }
@@ -126,6 +129,12 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         self
     }
 
+    /// A failure of the run has the property that the workload has put into `violated`, if any.
+    pub(crate) fn reporting(mut self, violated: Violated) -> Self {
+        self.violated = violated;
+        self
+    }
+
     /// Gives each member a port, and adds clients for the ports.
     pub(crate) fn with_remote_clients(mut self, app_of: RemoteAppOf<'a, W>) -> Self {
         self.remote_app_of = Some(app_of);
@@ -147,6 +156,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             narrator: self.narrator,
             observer: self.observer.map(|observer| observer as _),
             spoil: self.spoil,
+            violated: self.violated,
         })
     }
 }

@@ -326,8 +326,8 @@ pub(crate) async fn check_hashes(shared: &SharedState) -> Result<u32, Error> {
 }
 
 async fn hash(endpoint: &str, revision: i64) -> Result<(u32, i64), String> {
-    let channel =
-        connect(&endpoint.parse::<Endpoint>().map_err(|error| error.to_string())?, TIMEOUT).await?;
+    let endpoint = endpoint.parse::<Endpoint>().map_err(|error| error.to_string())?;
+    let channel = connect(&endpoint, TIMEOUT).await.map_err(|reason| reason.to_string())?;
     let mut client = MaintenanceClient::new(channel);
     let answer = match timeout(TIMEOUT, client.hash_kv(pb::HashKvRequest { revision })).await {
         Ok(Ok(answer)) => answer.into_inner(),

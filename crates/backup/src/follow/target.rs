@@ -145,9 +145,11 @@ impl<'a> Target<'a> {
         command: &Bytes,
     ) -> Result<Result<pb::StandbyResponse, Status>, String> {
         let open = self.channel.borrow().clone();
-        let channel = match open {
-            Some(channel) => channel,
-            None => self.cluster.connector().connect(endpoint, self.cluster.timeout()).await?,
+        let channel = if let Some(channel) = open {
+            channel
+        } else {
+            let connecting = self.cluster.connector().connect(endpoint, self.cluster.timeout());
+            connecting.await.map_err(|reason| reason.to_string())?
         };
         *self.channel.borrow_mut() = Some(channel.clone());
         let request = self.cluster.request(pb::StandbyRequest { command: command.clone() });

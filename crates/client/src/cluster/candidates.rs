@@ -4,7 +4,7 @@
 //! repeated at another member, because the process may continue and execute it.
 
 use super::Cluster;
-use crate::Endpoint;
+use crate::{Endpoint, NoAnswer};
 use driftless_api::client::ClientChannel;
 use std::ops::Range;
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub struct Candidates<'a> {
     cluster: &'a Cluster,
     /// The members that were not asked yet, as in [`Candidate::number`].
     unasked: Range<usize>,
-    probes: JoinSet<(usize, Result<Channel, String>)>,
+    probes: JoinSet<(usize, Result<Channel, NoAnswer>)>,
     next_probe_at: Instant,
 }
 
@@ -32,7 +32,7 @@ pub struct Candidate<'a> {
     pub endpoint: &'a Endpoint,
     cluster: &'a Cluster,
     /// `None` for the only endpoint, to which there is no alternative.
-    probe: Option<Result<Channel, String>>,
+    probe: Option<Result<Channel, NoAnswer>>,
 }
 
 impl<'a> Candidates<'a> {
@@ -76,19 +76,19 @@ impl<'a> Candidates<'a> {
         &endpoints[number % endpoints.len()]
     }
 
-    fn candidate(&self, number: usize, probe: Option<Result<Channel, String>>) -> Candidate<'a> {
+    fn candidate(&self, number: usize, probe: Option<Result<Channel, NoAnswer>>) -> Candidate<'a> {
         Candidate { number, endpoint: self.endpoint(number), cluster: self.cluster, probe }
     }
 }
 
 impl Candidate<'_> {
     /// Why the member has not answered, if so.
-    pub fn failure(&self) -> Option<&str> {
-        self.probe.as_ref()?.as_ref().err().map(String::as_str)
+    pub fn failure(&self) -> Option<&NoAnswer> {
+        self.probe.as_ref()?.as_ref().err()
     }
 
     /// The connection, on which the user is authenticated.
-    pub async fn connect(&self) -> Result<ClientChannel, String> {
+    pub async fn connect(&self) -> Result<ClientChannel, NoAnswer> {
         let (connector, within) = (self.cluster.connector(), self.cluster.timeout());
         match self.probe.clone() {
             Some(probe) => connector.authenticated(probe?, within).await,

@@ -11,7 +11,7 @@ use crate::admin::service::{Inquirer, MemberService};
 use crate::admin::{AdminThread, marks};
 use crate::assembly::{Assembled, Assembly};
 use crate::cluster_id::ClusterId;
-use crate::consensus::report_logger::{Hints, ReportLogger};
+use crate::consensus::report_logger::{Hints, Labels, ReportLogger};
 use crate::error::StartError;
 use crate::links::{Dialler, HttpHandler, LinkContext, LinkLimits};
 use crate::net::address;
@@ -98,6 +98,7 @@ pub struct Builder<M> {
     /// The members of a cluster that has added this member as a learner. It then promotes itself.
     added_to: BTreeMap<NodeId, String>,
     hints: Option<Hints>,
+    labels: Option<Labels>,
     http: Option<HttpHandler>,
     reuses_port: bool,
     has_admin_socket: bool,
@@ -147,6 +148,7 @@ impl<M> Builder<M> {
             origin: Origin::Bootstrap,
             added_to: BTreeMap::new(),
             hints: None,
+            labels: None,
             http: None,
             reuses_port: false,
             has_admin_socket: true,
@@ -233,6 +235,22 @@ impl<M> Builder<M> {
         hints: impl Fn(&Report, &Status) -> Option<&'static str> + Send + 'static,
     ) -> Self {
         self.hints = Some(Box::new(hints));
+        self
+    }
+
+    /// Gives the log records of reports the key `label`, by which a logger recognises them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn label_reports(mut self, labels: Labels) -> Self {
+        self.labels = Some(labels);
+        self
+    }
+
+    /// Opens no socket for `driftless app`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_admin_socket(mut self) -> Self {
+        self.has_admin_socket = false;
         self
     }
 
@@ -448,7 +466,7 @@ impl<M: StateMachine> Builder<M> {
             let own = self.hints.as_ref().and_then(|hints| hints(report, status));
             own.or_else(|| marks::hint(report).filter(|_| needs_operator))
         });
-        let consensus = consensus.log_reports_with(ReportLogger::new(Some(hints)));
+        let consensus = consensus.log_reports_with(ReportLogger::new(Some(hints), self.labels));
         let mut admin = None;
         if self.has_admin_socket {
             let respondent = Respondent::new(&handle, self.cluster_id, &config);
@@ -483,10 +501,4 @@ impl<M: StateMachine> Builder<M> {
         };
         Ok((running, node))
     }
-}
-
-/// The member opens no socket for `driftless app`, and answers no inquiries. The server has commands of its own, which check
-/// the permissions of its users.
-pub fn without_admin_socket<M>(builder: Builder<M>) -> Builder<M> {
-    Builder { has_admin_socket: false, ..builder }
 }

@@ -17,18 +17,22 @@ const RECENT_MAX: usize = 64;
 /// Returns a hint for operators about a report, if there is one.
 pub(crate) type Hints = Box<dyn Fn(&Report, &Status) -> Option<&'static str> + Send>;
 
+/// Returns the label of a report, if it has one. The log record has it as the key `label`.
+pub(crate) type Labels = fn(&Report) -> Option<&'static str>;
+
 /// Logs the reports of a node.
 #[derive(Default)]
 pub(crate) struct ReportLogger {
     recent: VecDeque<(String, Instant)>,
     hints: Option<Hints>,
+    labels: Option<Labels>,
     /// When each hint last applied.
     applied_at: BTreeMap<&'static str, Instant>,
 }
 
 impl ReportLogger {
-    pub(crate) fn new(hints: Option<Hints>) -> Self {
-        Self { hints, ..Self::default() }
+    pub(crate) fn new(hints: Option<Hints>, labels: Option<Labels>) -> Self {
+        Self { hints, labels, ..Self::default() }
     }
 
     /// Logs a report. `from` is the remote address of the link, if the report concerns one.
@@ -39,7 +43,11 @@ impl ReportLogger {
             level => level,
         };
         let from = from.map_or_else(String::new, |from| format!(" (from {from})"));
-        log::log!(level, "member {}: {text}{from}", status.node_id);
+        let line = format!("member {}: {text}{from}", status.node_id);
+        match self.labels.and_then(|labels| labels(report)) {
+            Some(label) => log::log!(level, label; "{line}"),
+            None => log::log!(level, "{line}"),
+        }
         let hint = self.hints.as_ref().and_then(|hints| hints(report, status));
         if let Some(hint) = hint.filter(|hint| self.is_new_hint(hint, now)) {
             log::warn!("{hint}");

@@ -83,14 +83,8 @@ impl LocalHosts {
             .unwrap_or_else(|| ClientPort::new(""))
             .limits(CLUSTER, options.command_bytes_max);
         let network = HostNetwork::Local(self.network.clone());
-        let parts = HostParts {
-            groups,
-            options: options,
-            is_joining,
-            storage,
-            counters: Arc::default(),
-            network,
-        };
+        let parts =
+            HostParts { groups, options, is_joining, storage, counters: Arc::default(), network };
 
         let (port, connections) = mpsc::unbounded_channel();
         let host = on_new_thread(format!("host-{}", id.0), |runtime| {

@@ -1,5 +1,6 @@
 //! Values of gRPC header fields.
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use std::time::Duration;
 
 /// Parses a `grpc-timeout`: up to eight digits and a unit. `None` if it is invalid.
@@ -22,16 +23,8 @@ pub fn parse_timeout(value: &[u8]) -> Option<Duration> {
 
 /// Encodes the text of a `grpc-message`: all but printable ASCII is escaped, and `%`.
 pub fn percent_encode(message: &str) -> Vec<u8> {
-    const HEX: &[u8; 16] = b"0123456789ABCDEF";
-    let mut out = Vec::with_capacity(message.len());
-    for byte in message.bytes() {
-        if (b' '..=b'~').contains(&byte) && byte != b'%' {
-            out.push(byte);
-        } else {
-            out.extend([b'%', HEX[usize::from(byte >> 4)], HEX[usize::from(byte & 15)]]);
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(message, ESCAPED).to_string().into_bytes()
 }
 
 #[cfg(test)]

@@ -1,5 +1,8 @@
 //! Loads YAML, and expands merge keys (`<<: *anchor`) as etcd's library does (`decode.go` of
 //! `go.yaml.in/yaml/v2`).
+//!
+//! etcd's parser is a port of libyaml. The Rust port `libyaml-safer` 0.3 panics on a file that ends within a block
+//! scalar, and refuses an anchor that is defined again. So this module adapts `saphyr` instead.
 
 use saphyr::{Mapping, ScalarStyle, Yaml, YamlLoader};
 use saphyr_parser::{Event, Parser, ScanError, Span, SpannedEventReceiver, Tag};

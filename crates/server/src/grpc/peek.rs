@@ -6,6 +6,7 @@ use driftless_api::field::{
     range_request, request_op, txn_request, unlock_request,
 };
 use driftless_api::method::Method;
+use prost::encoding::decode_varint;
 
 /// The key, or the first one, of a request for keys. The name of a lock or an election counts as one.
 /// Other requests have none.
@@ -51,11 +52,11 @@ fn key_of_txn(txn: &[u8]) -> Option<&[u8]> {
 /// The first field with this number in an encoded message, if it is a byte string or a message.
 fn field(mut message: &[u8], number: u32) -> Option<&[u8]> {
     loop {
-        let tag = varint(&mut message)?;
+        let tag = decode_varint(&mut message).ok()?;
         let length = match tag & 7 {
-            0 => varint(&mut message).map(|_| 0)?,
+            0 => decode_varint(&mut message).ok().map(|_| 0)?,
             1 => 8,
-            2 => usize::try_from(varint(&mut message)?).ok()?,
+            2 => usize::try_from(decode_varint(&mut message).ok()?).ok()?,
             5 => 4,
             _ => return None,
         };
@@ -64,19 +65,6 @@ fn field(mut message: &[u8], number: u32) -> Option<&[u8]> {
             return Some(value);
         }
     }
-}
-
-fn varint(message: &mut &[u8]) -> Option<u64> {
-    let mut number = 0;
-    for shift in (0..64).step_by(7) {
-        let (byte, rest) = message.split_first()?;
-        *message = rest;
-        number |= u64::from(byte & 0x7f) << shift;
-        if *byte < 0x80 {
-            return Some(number);
-        }
-    }
-    None
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! The log of the process: lines of text, or of JSON as in etcd.
 
+pub(crate) mod etcd_messages;
 mod json;
 mod output;
 mod rotation;
@@ -45,7 +46,7 @@ pub(crate) fn start(level: LevelFilter, config: &LogConfig) -> io::Result<()> {
 /// standard error.
 pub(crate) fn refuse_start(error: &dyn std::fmt::Display) {
     let line = match format() {
-        LogFormat::Json => json::line("fatal", "server/src/command.rs", &error.to_string()),
+        LogFormat::Json => json::line("fatal", "server/src/command.rs", &error.to_string(), None),
         LogFormat::Text => format!("error: {error}\n"),
     };
     write_everywhere(Level::Error, &line);
@@ -53,7 +54,10 @@ pub(crate) fn refuse_start(error: &dyn std::fmt::Display) {
 
 /// Reports a problem of a log file, which may be the only output.
 fn warn_everywhere(message: &str) {
-    write_everywhere(Level::Warn, &line(Level::Warn, "server/src/logger/rotation.rs", message));
+    write_everywhere(
+        Level::Warn,
+        &line(Level::Warn, "server/src/logger/rotation.rs", message, None),
+    );
 }
 
 fn write_everywhere(level: Level, line: &str) {
@@ -72,13 +76,13 @@ fn report_panic(panic: &std::panic::PanicHookInfo<'_>) {
         message = format!("{message}\n{backtrace}");
     }
     let caller = panic.location().map(ToString::to_string).unwrap_or_default();
-    let _ = Output::Stderr.write(Level::Error, &json::line("panic", &caller, &message));
+    let _ = Output::Stderr.write(Level::Error, &json::line("panic", &caller, &message, None));
 }
 
-fn line(level: Level, caller: &str, message: &str) -> String {
+fn line(level: Level, caller: &str, message: &str, of_etcd: Option<&str>) -> String {
     let level = level.as_str().to_ascii_lowercase();
     match format() {
-        LogFormat::Json => json::line(&level, caller, message),
+        LogFormat::Json => json::line(&level, caller, message, of_etcd),
         LogFormat::Text => {
             format!("{:.3} {level:5} {}\n", Timestamp::now(), escape_controls(message))
         }
@@ -114,9 +118,13 @@ impl Log for Logger {
         let file = record.file().unwrap_or_default().trim_start_matches("crates/");
         let caller = format!("{file}:{}", record.line().unwrap_or(0));
         let message = record.args().to_string();
+        let label = record.key_values().get("label".into());
+        let of_etcd = label.and_then(|label| label.to_borrowed_str());
+        let further = of_etcd.and_then(awaited_by_scripts).map(|message| (message, None));
+
         let mut outputs = OUTPUTS.lock();
-        for message in std::iter::once(&*message).chain(awaited_by_scripts(&message)) {
-            let line = line(record.level(), &caller, message);
+        for (message, of_etcd) in std::iter::once((&*message, of_etcd)).chain(further) {
+            let line = line(record.level(), &caller, message, of_etcd);
             // Each line is a single write. Errors cannot be reported.
             for output in outputs.iter_mut() {
                 let _ = output.write(record.level(), &line);
@@ -128,11 +136,11 @@ impl Log for Logger {
 }
 
 /// A further line for an event, with the words of etcd for which start scripts wait without a time limit.
-fn awaited_by_scripts(message: &str) -> Option<&'static str> {
-    match json::message_of_etcd(message)? {
-        json::PEER_ACTIVE => Some("established TCP streaming connection with remote peer"),
+fn awaited_by_scripts(of_etcd: &str) -> Option<&'static str> {
+    match of_etcd {
+        etcd_messages::PEER_ACTIVE => Some("established TCP streaming connection with remote peer"),
         // JSON has these words in the first line.
-        json::REMOVED if format() == LogFormat::Text => Some(json::REMOVED),
+        etcd_messages::REMOVED if format() == LogFormat::Text => Some(etcd_messages::REMOVED),
         _ => None,
     }
 }

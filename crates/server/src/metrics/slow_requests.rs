@@ -4,6 +4,7 @@
 use super::client::Client;
 use super::phases::Phases;
 use crate::grpc::Method;
+use crate::logger::etcd_messages;
 use crate::status::Code;
 use driftless::WaitHistory;
 use driftless_kv::auth::Caller;
@@ -81,7 +82,7 @@ impl SlowRequests {
     #[cold]
     pub(super) fn warn(&self, request: &Request, client: &Client, now: Instant) {
         let Some(omitted) = self.admit(now, now - request.begun) else { return };
-        log::warn!("{} ({omitted} others since the last warning)", self.line(request, client, now));
+        log::warn!(label = etcd_messages::SLOW_REQUEST; "{} ({omitted} others since the last warning)", self.line(request, client, now));
     }
 
     fn line(&self, request: &Request, client: &Client, now: Instant) -> String {
@@ -112,7 +113,7 @@ impl SlowRequests {
     pub(super) fn warn_of_apply(&self, took: Duration, commands: usize) {
         let Some(omitted) = self.admit(Instant::now(), took) else { return };
         log::warn!(
-            "apply request took too long: a batch of size {commands} took {took:.1?}, more than \
+            label = etcd_messages::SLOW_APPLY; "apply request took too long: a batch of size {commands} took {took:.1?}, more than \
              {:?} ({omitted} others since the last warning)",
             self.threshold
         );

@@ -2,6 +2,7 @@
 //! election timeout.
 
 use crate::backend::Backend;
+use crate::logger::etcd_messages;
 use driftless::internal::successors;
 use driftless::{Handle, NodeId};
 use driftless_kv::Store;
@@ -22,7 +23,9 @@ pub(super) async fn hand_over(backend: &Handle<Store>) {
             () = wait_for_disconnect(backend, candidate) => return,
         };
         match refused {
-            None => return log::info!("transferred leadership to member {candidate}"),
+            None => {
+                return log::info!(label = etcd_messages::TRANSFERRED; "transferred leadership to member {candidate}");
+            }
             Some(error) => log::debug!("cannot transfer leadership to member {candidate}: {error}"),
         }
     }

@@ -2,9 +2,9 @@
 
 use super::peer_pages::PeerPages;
 use crate::config::{MemberConfig, Url};
+use crate::logger::etcd_messages;
 use crate::operator_hints::operator_hint;
 use crate::origin::Origin;
-use driftless::internal::without_admin_socket;
 use driftless::{
     Builder, ClusterId, NodeId, NodeOptions, Running, StartError, StartMode, Tls, Zone,
 };
@@ -48,7 +48,7 @@ pub(super) fn start_node(
         Some(StartMode::ReplaceDisk) => builder.replace_lost_disk(),
     };
 
-    builder = without_admin_socket(builder);
+    builder = builder.without_admin_socket().label_reports(etcd_messages::of_report);
     builder = builder.compare_every(config.corruption_check.interval);
     let readmits = config.readmit_lost_disks;
     builder = builder.hints(move |report, status| operator_hint(readmits, report, status));

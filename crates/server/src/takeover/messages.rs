@@ -1,6 +1,7 @@
 //! The line with which a member that waits names the cause and the remedy in its log.
 
 use super::Takeover;
+use crate::logger::etcd_messages;
 use driftless_etcd_files::schema::Member;
 use driftless_takeover::{Relation, Remedy};
 use std::time::Duration;
@@ -40,11 +41,15 @@ impl Messages {
     }
 
     /// Returns whether the reason has lasted since the previous line.
-    pub(super) fn log(&mut self, reason: String) -> bool {
+    pub(super) fn log(&mut self, reason: String, is_removed: bool) -> bool {
         let (now, is_same) = (Instant::now(), reason == self.logged.0);
         let has_lasted = is_same && now >= self.logged.1 + Self::REMINDER_INTERVAL;
         if has_lasted || !is_same {
-            log::info!("{reason}");
+            if is_removed {
+                log::info!(label = etcd_messages::REMOVED; "{reason}");
+            } else {
+                log::info!("{reason}");
+            }
             self.logged = (reason, now);
         }
         self.check_at = now + Self::CHECK_INTERVAL;
@@ -60,6 +65,11 @@ pub(crate) fn name(member: &Member) -> String {
 }
 
 impl Takeover<'_> {
+    /// Whether the reason to wait is the removal of this member.
+    pub(super) fn waits_as_removed(&self) -> bool {
+        !matches!(self.own_path, Some(Err(_))) && matches!(self.view.remedy(), Remedy::RemovedBy(_))
+    }
+
     pub(super) fn reason_to_wait(&self) -> String {
         let others = self.members.keys().filter(|id| **id != self.id);
         let others: Vec<_> =

@@ -314,7 +314,7 @@ impl<'a> Takeover<'a> {
 
     /// Logs why the member waits. The service manager learns of a blocked rollout only if the reason has lasted.
     fn explain_wait(&self, messages: &mut Messages, announce: &impl Fn(Readiness)) {
-        let has_lasted = messages.log(self.reason_to_wait());
+        let has_lasted = messages.log(self.reason_to_wait(), self.waits_as_removed());
         if !self.is_blocked() {
             announce(Readiness::Ready);
         } else if has_lasted {

@@ -388,7 +388,8 @@ async fn call(
     max_wait: Duration,
     load: &mut pb::LoadResponse,
 ) -> Result<Reported, String> {
-    let channel = connector.connect(endpoint, max_wait).await?;
+    let channel =
+        connector.connect(endpoint, max_wait).await.map_err(|reason| reason.to_string())?;
     let mut client = MaintenanceClient::new(channel.clone());
     let status = match timeout(max_wait, client.status(pb::StatusRequest {})).await {
         Ok(status) => status.map_err(|status| describe(&status))?.into_inner(),

@@ -124,9 +124,10 @@ impl HostConsensus {
             dialler,
             links: BTreeMap::new(),
             answers: Answers::default(),
-            report_logger: ReportLogger::new(Some(Box::new(|report, _| {
-                marks::hint_for_host(report)
-            }))),
+            report_logger: ReportLogger::new(
+                Some(Box::new(|report, _| marks::hint_for_host(report))),
+                None,
+            ),
             summary: Summary::default(),
             calls: HashMap::new(),
             last_call: 0,

@@ -3,6 +3,7 @@
 use crate::metrics::counters::Metrics;
 use driftless::internal::MetricsText;
 use rustix::param::{clock_ticks_per_second, page_size};
+use rustix::process::{Resource, getrlimit};
 
 /// Adds the metrics of the process, if `/proc` exists.
 pub(crate) fn process(text: &mut MetricsText, metrics: &Metrics) {
@@ -35,10 +36,7 @@ pub(crate) fn process(text: &mut MetricsText, metrics: &Metrics) {
     if let Ok(open) = std::fs::read_dir("/proc/self/fd") {
         text.gauge("process_open_fds", "Number of open file descriptors.", open.count());
     }
-    if let Some(limit) = std::fs::read_to_string("/proc/self/limits").ok().and_then(|limits| {
-        let line = limits.lines().find(|line| line.starts_with("Max open files"))?;
-        line.split_ascii_whitespace().nth(3)?.parse::<u64>().ok()
-    }) {
+    if let Some(limit) = getrlimit(Resource::Nofile).current {
         text.gauge("process_max_fds", "Maximum number of open file descriptors.", limit);
     }
 }
