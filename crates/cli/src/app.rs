@@ -277,7 +277,7 @@ fn ask_with_progress(directory: &Path, request: Request<'_>) -> Result<String, A
     with_progress(directory, || ask(directory, request))
 }
 
-/// Prints the progress of the host in `directory` while `work` runs. Single members and hosts of 0.1.5 report none.
+/// Prints the progress of the host in `directory` while `work` runs. Single members report none.
 fn with_progress<T>(directory: &Path, work: impl FnOnce() -> T) -> T {
     const INTERVAL: Duration = Duration::from_secs(3);
     let (_running, ended) = mpsc::channel::<()>();

@@ -41,7 +41,7 @@ pub struct HostHeartbeat {
     pub directory_index: Index,
     /// The number of bytes that the sender has received on this connection.
     pub received_bytes: u64,
-    /// Whether the sender knows [`HostFrame::Request`]. Hosts of 0.1.4 do not.
+    /// True in every heartbeat. A host sends a [`HostFrame::Request`] only after it has received this.
     pub answers_requests: bool,
 }
 
@@ -100,7 +100,7 @@ impl HostFrame {
             is_serving: reader.bool("whether the host serves")?,
             directory_index: Index(reader.u64("the index of the directory")?),
             received_bytes: reader.u64("the bytes received")?,
-            answers_requests: reader.remaining() > 0 && reader.bool("whether the host answers")?,
+            answers_requests: reader.bool("whether the host answers")?,
         }))
     }
 }

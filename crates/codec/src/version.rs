@@ -28,8 +28,6 @@ impl Version {
     pub const COMPARISON: Self = Self(3);
     /// Typed state machines store `Some(None)`, end idle sessions, and compare their whole encoding.
     pub const EXACT_VALUES: Self = Self(4);
-    /// A member accepts chunks of a snapshot while it still writes earlier chunks.
-    pub const SNAPSHOT_WINDOW: Self = Self(4);
     /// The newest that this program supports.
     pub const NEWEST: Self = Self::EXACT_VALUES;
 }

@@ -38,12 +38,9 @@ pub struct Facts {
     pub term: u64,
     /// The ID of the leader, if it knows one.
     pub leader: Option<String>,
-    /// The ID of the only member that can give it a state, during a takeover from etcd.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub waits_for: Option<String>,
     /// Its heartbeat interval.
     pub heartbeat_ms: u64,
-    /// The hash of its zone. `None` for an earlier release.
+    /// The hash of its zone. `None` if it is not known.
     pub zone: Option<String>,
     /// The number of zones in which an entry must be stored.
     pub commit_zones: u32,
@@ -63,7 +60,7 @@ pub struct Facts {
     pub disk: Disk,
     /// In how many of the seconds it had to wait long for a core.
     pub starved_s: u32,
-    /// The number of cores that it has used, on average. `None` for an earlier release.
+    /// The number of cores that it has used, on average. `None` if it is not known.
     pub cpu_cores: Option<f64>,
     /// The requests of its clients.
     pub requests: Requests,
@@ -91,8 +88,6 @@ pub enum Service {
     Writes,
     /// Logins with a password.
     Logins,
-    /// The events of watches, if they arrive seconds late. Only members of 0.1.5 or earlier report this.
-    Watches,
     /// One that a later version knows.
     #[serde(other)]
     Other,
@@ -219,7 +214,7 @@ pub struct Store {
     pub keys: u64,
     /// The number of revisions since the last compaction.
     pub revisions: u64,
-    /// About how much a compaction would free. `None` for an earlier release.
+    /// About how much a compaction would free. `None` if it is not known.
     pub history_bytes: Option<u64>,
     /// Whether a client has raised an alarm, which refuses writes.
     pub has_alarm: bool,

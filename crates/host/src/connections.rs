@@ -133,9 +133,6 @@ impl Connections {
         };
         match self.all.iter().rfind(|(_, connection)| leads_there(connection)) {
             Some((link, connection)) if connection.theirs.answers_requests => Ok(*link),
-            Some((_, connection)) if connection.theirs.is_serving => {
-                Err("runs a release before 0.1.5, which reports nothing")
-            }
             _ => Err("is not connected"),
         }
     }

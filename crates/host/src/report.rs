@@ -12,7 +12,7 @@ pub struct HostReport {
     pub(crate) facts: HostFacts,
 }
 
-/// A host of 0.1.5 reports none of these facts.
+/// The facts about a host itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HostFacts {
     /// The zones of this host, and of the hosts that have connected to it since its start.

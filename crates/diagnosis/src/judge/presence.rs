@@ -56,13 +56,6 @@ impl<'a> Case<'a> {
                 format!(" It was last heard from {} ago.", duration(ms as f64))
             });
             match self.absence(member) {
-                _ if self.is_needed(member) => self.add(
-                    Cause::Down,
-                    Some(member),
-                    format!("{name} does not serve, and the takeover from etcd needs its log."),
-                    "If it runs, it is creating the state: wait. Otherwise, start it again. If it is lost for \
-                     good, see \"If the migration does not finish\" in docs/operators/migration.md.",
-                ),
                 None => {}
                 Some(Contact::Silent) => self.add(
                     Cause::Hung,
@@ -70,12 +63,20 @@ impl<'a> Case<'a> {
                     format!("{name} is hung: it accepts connections, but does not answer.{since}"),
                     "Check whether its process is suspended or its machine swaps, or restart it.",
                 ),
-                Some(_) if member.client_urls.is_empty() && !member.is_witness && last_sign.is_none() => self.add(
-                    Cause::Down,
-                    Some(member),
-                    format!("{name} is down or out of reach: it was added, but has never connected."),
-                    "Start it. If it runs, check its peer URL and the network.",
-                ),
+                Some(_)
+                    if member.client_urls.is_empty()
+                        && !member.is_witness
+                        && last_sign.is_none() =>
+                {
+                    self.add(
+                        Cause::Down,
+                        Some(member),
+                        format!(
+                            "{name} is down or out of reach: it was added, but has never connected."
+                        ),
+                        "Start it. If it runs, check its peer URL and the network.",
+                    );
+                }
                 Some(Contact::Refused) => self.add(
                     Cause::Down,
                     Some(member),
@@ -105,23 +106,13 @@ impl<'a> Case<'a> {
             return;
         };
         // A machine on which a process answers is not lost.
-        let is_kept = |it: &&Member| {
-            self.is_needed(it) || self.programs.get(&it.id) == Some(&Program::Unknown)
-        };
+        let is_kept = |it: &&Member| self.programs.get(&it.id) == Some(&Program::Unknown);
         let kept: Vec<_> = self.members.iter().filter(is_kept).collect();
         for finding in self.findings.iter_mut().filter(|it| it.cause == Cause::Down) {
             if finding.member.is_some_and(|member| !kept.contains(&member)) {
                 finding.remedy += if_lost;
             }
         }
-    }
-
-    /// Whether others wait for the state of this member, and no member that reports has one. Only members
-    /// of 0.1.3 wait for a particular one.
-    pub(super) fn is_needed(&self, member: &Member) -> bool {
-        let reports = || self.members.iter().filter_map(Member::fresh);
-        reports().any(|facts| facts.waits_for.as_ref() == Some(&member.id))
-            && reports().all(|facts| facts.log.last_index == 0)
     }
 
     /// The time since the last sign that a member runs.

@@ -5,7 +5,7 @@
 use super::{Case, majority};
 use crate::{Cause, Facts, Member, Program};
 
-/// Whether these are the facts of a member that waits. Release 0.1.3 does not report its program.
+/// Whether these are the facts of a member that waits. Its program may not be known.
 fn is_waiting(facts: &Facts) -> bool {
     facts.is_starting && facts.started_ms == 0 && facts.heartbeat_ms == 0
 }
@@ -47,7 +47,6 @@ impl Case<'_> {
         let is_etcd = self.is_etcd();
         for member in self.members {
             let (kind, text, remedy) = match self.program(member) {
-                _ if self.is_needed(member) => continue,
                 Some(Program::Waiting) if is_etcd => (
                     Cause::Waiting,
                     "is migrated, and waits until a majority is. It does not vote meanwhile",

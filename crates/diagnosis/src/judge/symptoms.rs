@@ -37,12 +37,10 @@ impl Case<'_> {
                 Service::Reads => "reads fail",
                 Service::Writes => "writes fail",
                 Service::Logins => "logins are refused or time out",
-                Service::Watches => "events of watches are seconds late",
                 Service::Other => "some calls fail",
             }));
             let remedy = match facts.failing[..] {
                 [Service::Logins] => "Let clients keep their tokens, or use client certificates.",
-                [Service::Watches] => "Use fewer watchers, or spread them over the members.",
                 _ => UNKNOWN_CAUSE,
             };
             self.add(

@@ -405,7 +405,7 @@ fn no_member_is_given_up_during_a_migration_and_only_one_side_counts() {
 }
 
 #[test]
-fn a_member_that_waits_with_0_1_3_runs_no_other_version() {
+fn a_member_that_waits_runs_no_other_version() {
     let version = "0.2.0".to_owned();
     let waiting = Facts { is_starting: true, version, ..Facts::default() };
     let verdict = with_programs([None; 3], |all| {

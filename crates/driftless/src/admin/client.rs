@@ -116,8 +116,7 @@ fn explain(directory: &Path, error: &io::Error) -> AdminError {
             ))
         }
         ErrorKind::NotFound => Unavailable(format!(
-            "{shown} has no socket {ADMIN_SOCKET}: start the member. If it runs, it uses a release \
-             before 0.1.4 (for a host: 0.1.5), or its log says why it has no socket"
+            "{shown} has no socket {ADMIN_SOCKET}: start the member. If it runs, its log says why it has no socket"
         )),
         ErrorKind::ConnectionRefused => {
             Unavailable(format!("the member in {shown} does not run: start it"))

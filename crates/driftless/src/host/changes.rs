@@ -140,7 +140,7 @@ impl Host {
         self.refresh_directory().await?;
         let is_agreed = |_: &View, _: &State| self.directory.versions().agreed.machine >= VERSION;
         self.wait_until(self.deadline(), is_agreed).await.map_err(|_| {
-            GroupError::Invalid("this needs release 0.1.5 or later on all hosts, and they must all have run it at one time".into())
+            GroupError::Invalid("the hosts have not agreed on their version yet: all hosts must have run at the same time once, so start or remove the missing ones".into())
         })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! A process without data asks them to choose how it starts, and `driftless app status --check` to judge the other
 //! members. A connection carries one question and its answer. Each is [`MAGIC`], a length in four little-endian bytes,
-//! and a value in the encoding of typed commands. Releases before 0.1.7 and the server close such a connection.
+//! and a value in the encoding of typed commands. The server closes such a connection.
 
 use crate::net::address::{self, Address};
 use crate::net::resolve::{connect, first_success};
@@ -100,9 +100,7 @@ pub(crate) async fn inquire(
         Ok(Err(Some(error)))
             if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset) =>
         {
-            Err("it closes the connection: it may be starting, differ in its use of TLS, or run a \
-                 release before 0.1.7"
-                .into())
+            Err("it closes the connection: it may be starting, or differ in its use of TLS".into())
         }
         Ok(Err(Some(error))) => Err(error.to_string()),
         Ok(Err(None)) => Err("it has no address".into()),

@@ -134,10 +134,6 @@ fn put_facts(out: &mut BytesMut, HostFacts { zones, machines, agreed, problems }
 
 fn read_facts(reader: &mut Reader) -> Result<HostFacts, DecodeError> {
     let mut facts = HostFacts::default();
-    // The response of a host of 0.1.5 ends here.
-    if reader.remaining() == 0 {
-        return Ok(facts);
-    }
     for _ in 0..reader.u32("the number of zones")? {
         facts.zones.insert(NodeId(reader.u64("a host")?), Zone(reader.u64("its zone")?));
     }

@@ -113,12 +113,3 @@ fn a_refused_recovery_names_the_data_of_a_leader_that_has_stored_its_removal() {
     let why = survey.plan_recoveries(None).remove(&group).unwrap().unwrap_err();
     assert!(why.starts_with("the member on host 1 has data"), "{why}");
 }
-
-#[test]
-fn a_report_of_an_earlier_release_has_no_facts() {
-    let member = report(DIRECTORY, LEADER, &[LEADER].into(), true, &mut Random::new(0)).unwrap();
-    let encoded = response_of(vec![member]).encode();
-    // Four empty lists.
-    let released = encoded.slice(..encoded.len() - 16);
-    assert_eq!(HostResponse::decode(released).unwrap().encode(), encoded);
-}

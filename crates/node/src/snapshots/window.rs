@@ -79,26 +79,18 @@ impl Window {
         true
     }
 
-    /// The receiver has the snapshot up to this position. Chunks may wait in queues for `delay_us`; with
-    /// `None`, the receiver accepts only one at a time.
-    pub(crate) fn acknowledge(
-        &mut self,
-        now: Time,
-        received: (Position, u64),
-        delay_us: Option<u64>,
-    ) {
+    /// The receiver has the snapshot up to this position. Chunks may wait in queues for `delay_us`.
+    pub(crate) fn acknowledge(&mut self, now: Time, received: (Position, u64), delay_us: u64) {
         let is_repeated = std::mem::replace(&mut self.acknowledged, received) == received;
         if let Some(last) = self.sent.iter().position(|sent| sent.end == received) {
             let Sent { bytes, at, in_flight, .. } = self.sent[last];
             self.sent.drain(..=last);
             let took_us = now.since(at).max(1);
             self.shortest_us = self.shortest_us.min(took_us);
-            self.size = delay_us.map_or(1, |delay_us| {
-                let fitting = (in_flight * (self.shortest_us + delay_us)).div_ceil(took_us);
-                // A link may allow a short burst, so the window is a small part of what has arrived.
-                let proven = (received.1 / 4).min(WINDOW_BYTES_MAX) / bytes.max(1);
-                fitting.min(2 * in_flight).min(proven).max(1)
-            });
+            let fitting = (in_flight * (self.shortest_us + delay_us)).div_ceil(took_us);
+            // A link may allow a short burst, so the window is a small part of what has arrived.
+            let proven = (received.1 / 4).min(WINDOW_BYTES_MAX) / bytes.max(1);
+            self.size = fitting.min(2 * in_flight).min(proven).max(1);
         } else if is_repeated && self.misplaced > 0 {
             self.misplaced -= 1;
         } else {
@@ -143,7 +135,7 @@ mod tests {
             if acknowledged == chunks * CHUNK {
                 return [now, queued_max, sent];
             }
-            window.acknowledge(Time(now), (snapshot, acknowledged), Some(DELAY_US));
+            window.acknowledge(Time(now), (snapshot, acknowledged), DELAY_US);
         }
     }
 

@@ -66,7 +66,6 @@ impl<B: Backend> Diagnosis<B> {
             role: role(status.role).to_owned(),
             term: status.term.0,
             leader: status.leader.map(hex),
-            waits_for: None,
             heartbeat_ms: millis(setup.heartbeat),
             zone: Some(format!("{:x}", setup.zone)),
             commit_zones: setup.commit_zones,

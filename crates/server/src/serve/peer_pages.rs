@@ -96,8 +96,11 @@ impl PeerPages {
                 let last_term = self.sources.get().map_or(0, |sources| (sources.last_term)());
                 let removed =
                     self.sources.get().map(|sources| (sources.removed)()).unwrap_or_default();
-                let page =
-                    serde_json::to_string(&OriginPage { record: &self.record, last_term, removed });
+                let page = serde_json::to_string(&OriginPage {
+                    record: Record::clone(&self.record),
+                    last_term,
+                    removed,
+                });
                 json().body(page.expect("it has only text and numbers"))
             }
             (&Method::GET, "/members") => {

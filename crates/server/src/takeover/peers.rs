@@ -53,22 +53,14 @@ pub(crate) struct PeerReport {
 }
 
 /// The report of a running member about its takeover.
-#[derive(Serialize)]
-pub(crate) struct OriginPage<'a> {
+#[derive(Serialize, Deserialize)]
+pub(crate) struct OriginPage {
     #[serde(flatten)]
-    pub(crate) record: &'a Record,
+    pub(crate) record: Record,
     /// The term of its last entry.
     pub(crate) last_term: u64,
     /// The members that its cluster has removed.
     pub(crate) removed: Vec<u64>,
-}
-
-/// The fields of an [`OriginPage`] that earlier releases lack.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Current {
-    last_term: Option<u64>,
-    removed: Vec<u64>,
 }
 
 /// News about a member.
@@ -120,8 +112,9 @@ pub(crate) async fn probe(peer_urls: &[String], tls: &Tls) -> Peer {
 
 /// The members that ran etcd before the takeover of the running member with these URLs.
 pub(crate) async fn members_of_etcd(peer_urls: &[String], tls: &Tls) -> Vec<u64> {
-    let page = at_any_url(peer_urls, PROBE_TIMEOUT, |url| origin_page(url, tls)).await;
-    page.ok().flatten().map(|(record, _)| record.etcd_members).unwrap_or_default()
+    let page = at_any_url(peer_urls, PROBE_TIMEOUT, |url| get(url, tls, ORIGIN_PATH)).await;
+    let record = page.ok().flatten().and_then(|page| Record::parse(&page));
+    record.map(|record| record.etcd_members).unwrap_or_default()
 }
 
 /// The report of a member that waits, after a handshake with it. This tells that member nothing.
@@ -243,11 +236,14 @@ async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result
         };
     }
     let found = shake_hands(url, tls, own.cluster_id, own.id).await?;
-    let (record, Current { last_term, removed }) = origin_page(url, tls).await?.unwrap_or_default();
-    // Release 0.1.3 does not state the term.
-    let offer = record
-        .cluster
-        .map(|cluster| Offer { last_term: last_term.unwrap_or(cluster.first.term), cluster });
+    let mut offer = None;
+    let mut removed = Vec::new();
+    // A member that has not taken over from etcd has no such page.
+    if let Some(page) = get(url, tls, ORIGIN_PATH).await? {
+        let page: OriginPage = serde_json::from_str(&page)?;
+        offer = page.record.cluster.map(|cluster| Offer { last_term: page.last_term, cluster });
+        removed = page.removed;
+    }
     let members = found.members.members.into_iter().map(|(id, member)| Member {
         id: id.0,
         peer_urls: member.address.as_deref().map(crate::service::urls_of).unwrap_or_default(),
@@ -264,15 +260,9 @@ async fn shake_hands(url: &str, tls: &Tls, cluster_id: u64, own: u64) -> io::Res
         Ok(found) if found.cluster_id.0 == cluster_id => Ok(found),
         Ok(_) => Err(io::Error::other("a member of another cluster answers there")),
         Err(_) => Err(io::Error::other(
-            "it answers HTTP, but not the handshake of Driftless, as an HTTP proxy does, and a member that \
-             waits with release 0.1.3",
+            "it answers HTTP, but not the handshake of Driftless, as an HTTP proxy does",
         )),
     }
-}
-
-async fn origin_page(url: &str, tls: &Tls) -> io::Result<Option<(Record, Current)>> {
-    let page = get(url, tls, ORIGIN_PATH).await?.unwrap_or_default();
-    Ok(Record::parse(&page).zip(serde_json::from_str(&page).ok()))
 }
 
 /// The first answer at one of these URLs, or the last failure.

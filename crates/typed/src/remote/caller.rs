@@ -240,16 +240,12 @@ impl Caller {
         }
         let [calls, ids] = &mut self.sessions;
         let request = match &call.wish {
-            None if key == OPENING_KEYS + SessionKind::Calls as u64 && welcome.opens_plain => {
-                Request::OpenPlain
-            }
+            None if key == OPENING_KEYS + SessionKind::Calls as u64 => Request::OpenPlain,
             None => Request::Open,
             Some(Wish::Connection) => return self.finish(key, Ok(Bytes::new())),
             Some(Wish::Query(query)) => Request::Query(query),
             Some(Wish::Position) => Request::Position,
-            Some(Wish::Wait(after, mark, topic)) => {
-                Request::Wait(*after, if welcome.checks_marks { *mark } else { 0 }, topic)
-            }
+            Some(Wish::Wait(after, mark, topic)) => Request::Wait(*after, *mark, topic),
             Some(Wish::CallOnce(RequestId { session, sequence }, command)) => {
                 let origin = Origin { session: *session, sequence: *sequence, done_below: 0 };
                 Request::Call(*call.origin.insert(origin), command)

@@ -48,16 +48,16 @@ pub(super) struct Welcome {
     pub(super) members: Vec<(u64, String)>,
     pub(super) request_bytes_max: usize,
     pub(super) session_timeout: Duration,
-    /// Whether the member knows [`Request::OpenPlain`].
+    /// Always true. A client of 0.1.7 needs it to send [`Request::OpenPlain`].
     #[serde(default)]
     pub(super) opens_plain: bool,
-    /// Whether the member knows a [`Request::Wait`] with a mark.
+    /// Always true. A client of 0.1.7 needs it to send a [`Request::Wait`] with a mark.
     #[serde(default)]
     pub(super) checks_marks: bool,
     /// Whether this is a host that does not serve the group, and only names the hosts that do.
     #[serde(default)]
     pub(super) is_elsewhere: bool,
-    /// `None` before release 0.1.7, and on a stream, whose connection has the identity of the host.
+    /// `None` on a stream, whose connection has the identity of the host.
     #[serde(default)]
     pub(super) identity: Option<ClusterIdentity>,
 }

@@ -1,26 +1,10 @@
 //! Finds out what each member runs, from its client port and from the reports of the others.
 
 use super::answer::{Answer, Reported};
-use driftless_api as pb;
 use driftless_client::{Connector, Endpoint};
 use driftless_diagnosis::{Contact, Program, Programs, StatusReport};
 use std::time::Duration;
 use tokio::time::timeout;
-
-/// Whether a server without the page `/status` is etcd. Driftless 0.1.0 differs only in its metrics.
-pub(super) async fn is_etcd(
-    connector: &Connector,
-    endpoint: &Endpoint,
-    status: &pb::StatusResponse,
-    within: Duration,
-) -> bool {
-    let is_ours = |page: &[u8]| String::from_utf8_lossy(page).contains("\ndriftless_");
-    status.versions.is_none()
-        && !matches!(
-            timeout(within, connector.page(endpoint, "/metrics", || ())).await,
-            Ok(Ok(Some(page))) if is_ours(&page)
-        )
-}
 
 /// The programs that members report for the peer ports. Members of two clusters accuse each other, so the
 /// first page decides which one is meant.

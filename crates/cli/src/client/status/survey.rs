@@ -309,8 +309,8 @@ async fn ask(
             answer.status = call(&caller.connector, &endpoint, max_wait, &mut answer.load).await;
             if let (None, Ok(Reported::Status(status))) = (&answer.page, &answer.status) {
                 let id = status.header.as_ref().map_or(answer.member.id, |it| it.member_id);
-                let is_etcd = programs::is_etcd(&caller.connector, &endpoint, status, max_wait);
-                answer.etcd_id = is_etcd.await.then_some(id);
+                // Only Driftless reports its versions.
+                answer.etcd_id = status.versions.is_none().then_some(id);
                 if id != answer.member.id {
                     answer.status = Err("another member answers for it".to_owned());
                     answer.contact = Contact::Failed;
@@ -410,7 +410,7 @@ fn known<'a>(answer: &Answer, reports: impl Iterator<Item = &'a StatusReport>) -
     let mut facts =
         all.filter_map(|it| it.facts.as_ref()).min_by_key(|facts| facts.age_ms).cloned();
     if let (None, Ok(Reported::Status(status))) = (&answer.page, &answer.status) {
-        facts = Some(facts_of_earlier_release(member.id, status));
+        facts = Some(facts_in_status(member.id, status));
     }
     if let Some(facts) = &mut facts {
         let share = |row: &pb::LoadRow| {
@@ -432,8 +432,8 @@ fn known<'a>(answer: &Answer, reports: impl Iterator<Item = &'a StatusReport>) -
     }
 }
 
-/// The little that etcd, or a release without the page `/status`, tells a client.
-fn facts_of_earlier_release(id: u64, status: &pb::StatusResponse) -> Facts {
+/// The little that a client learns without the page `/status`, as from etcd.
+fn facts_in_status(id: u64, status: &pb::StatusResponse) -> Facts {
     Facts {
         uptime_s: u32::MAX.into(),
         role: if status.leader == id { "leader" } else { "follower" }.to_owned(),

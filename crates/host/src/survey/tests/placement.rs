@@ -87,7 +87,7 @@ fn ids(hosts: &[u64]) -> Hosts {
 fn every_plan_avoids_a_host_only_if_it_is_unfit() {
     let flaws: [fn(&mut Cluster); 7] = [
         |_| {},
-        // As a host of 0.1.5 does.
+        // Its program cannot tell which groups it knows.
         |cluster| cluster.host(6).facts.machines.clear(),
         |cluster| _ = cluster.reports.insert(6, None),
         |cluster| cluster.member(6, DIRECTORY).is_low_on_space = true,

@@ -6,7 +6,7 @@
 use crate::node::Node;
 use crate::port::{Action, Report, SnapshotChunk, SnapshotJob};
 use crate::snapshots::{ChunkAck, SnapshotRequest, Window};
-use driftless_codec::{PeerFrame, Version};
+use driftless_codec::PeerFrame;
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Moment, NodeId, SnapshotOutcome, Term, Time};
 
@@ -164,19 +164,14 @@ impl Node {
             let outcome = SnapshotOutcome::Delivered;
             self.step(moment, Input::SnapshotSent { to: from, term, outcome }, actions);
         } else {
-            let delay_us = self.window_delay_us(from);
+            // The chunks in flight may delay other frames by this much.
+            let delay_us = self.options.raft.heartbeat_interval_us / 4;
             if let Some(window) = self.snapshots.window(from) {
                 window.acknowledge(moment.now, (last, received), delay_us);
             }
             self.read_chunk(from, actions);
             self.step(moment, progress, actions);
         }
-    }
-
-    /// How long the chunks in flight may delay other frames to `to`. `None`: its release accepts one chunk at a time.
-    fn window_delay_us(&self, to: NodeId) -> Option<u64> {
-        let has_window = self.peers.versions_of(to)?.protocol >= Version::SNAPSHOT_WINDOW;
-        has_window.then_some(self.options.raft.heartbeat_interval_us / 4)
     }
 
     /// Ends the transfer to the follower `to`, so that the leader begins another one.

@@ -93,7 +93,7 @@ fn a_client_changes_only_to_a_successor_and_only_if_its_own_cluster_is_gone() {
 }
 
 #[test]
-fn a_member_of_an_earlier_release_is_accepted() {
+fn the_welcome_of_a_stream_needs_no_identity() {
     let mut link = Link::new(1, vec!["0".into()]);
     for identity in [Some(OWN.into()), None] {
         link.disconnected(Time(0), unavailable("closed", false), &mut Vec::new());

@@ -56,20 +56,13 @@ struct Connection {
     /// The address that was dialled, without its scheme.
     address: String,
     dialled_at: Time,
-    /// `None` until the greeting.
-    peer: Option<Peer>,
+    /// The ID of the host. `None` until its greeting.
+    host: Option<u64>,
     /// The time of the oldest stream since the last bytes have arrived.
     awaited_since: Option<Time>,
     is_silent: bool,
     /// Whether a group has had a stream on it.
     is_used: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Peer {
-    Host(u64),
-    /// A host before release 0.1.7. Only its address identifies it.
-    Unnamed,
 }
 
 /// The outcome of the connections to one address.
@@ -161,7 +154,7 @@ impl Connections {
 
     /// The connection for a stream to any host that answers. `random` is any random number.
     pub(super) fn choose_any(&mut self, now: Time, random: u64) -> Option<ConnectionId> {
-        let working = || self.open.iter().filter(|(_, it)| it.peer.is_some() && !it.is_silent);
+        let working = || self.open.iter().filter(|(_, it)| it.host.is_some() && !it.is_silent);
         let index = random.checked_rem(working().count() as u64)?;
         let (&id, _) = working().nth(index as usize)?;
         Some(self.use_for_stream(now, id))
@@ -183,9 +176,7 @@ impl Connections {
             return Err(self.avoid(now, address));
         }
         let shared = self.open.iter().find(|(_, it)| {
-            it.address == without_scheme(address)
-                && !it.is_silent
-                && !matches!(it.peer, Some(Peer::Host(_)))
+            it.address == without_scheme(address) && !it.is_silent && it.host.is_none()
         });
         let id = match shared {
             Some((id, _)) => *id,
@@ -206,7 +197,7 @@ impl Connections {
         let is_exhausted = endpoint.misses >= MISSES_PER_HOST * hosts;
         if !is_exhausted && endpoint.condition == Condition::Works {
             let is_opening = |it: &&Connection| {
-                it.address == without_scheme(balancer) && it.peer.is_none() && !it.is_silent
+                it.address == without_scheme(balancer) && it.host.is_none() && !it.is_silent
             };
             for _ in self.open.values().filter(is_opening).count()..SEARCHES_MAX {
                 self.dial(now, balancer);
@@ -241,7 +232,7 @@ impl Connections {
         let connection = Connection {
             address: without_scheme(address).to_owned(),
             dialled_at: now,
-            peer: None,
+            host: None,
             awaited_since: Some(now),
             is_silent: false,
             is_used: false,
@@ -260,7 +251,7 @@ impl Connections {
 
     /// The best connection to `host`, and whether it is silent.
     fn find_host(&self, host: u64) -> Option<(ConnectionId, bool)> {
-        let to_host = self.open.iter().filter(|(_, it)| it.peer == Some(Peer::Host(host)));
+        let to_host = self.open.iter().filter(|(_, it)| it.host == Some(host));
         to_host.map(|(id, it)| (*id, it.is_silent)).min_by_key(|(_, is_silent)| *is_silent)
     }
 
@@ -280,7 +271,7 @@ impl Connections {
                 let endpoint = self.endpoints.get_mut(&connection.address);
                 endpoint.expect("it was dialled").condition = Condition::Silent;
             }
-            if connection.peer.is_none() && now.since(connection.dialled_at) >= GREETING_US {
+            if connection.host.is_none() && now.since(connection.dialled_at) >= GREETING_US {
                 expired.push(id);
             }
         }
@@ -298,19 +289,16 @@ impl Connections {
         endpoint.expect("it was dialled").condition = Condition::Works;
     }
 
-    /// A host of the client's cluster has greeted it, with its ID unless it is from an earlier release.
-    pub(super) fn greeted(&mut self, id: ConnectionId, host: Option<u64>) {
-        let Some(connection) = self.open.get_mut(&id).filter(|it| it.peer.is_none()) else {
+    /// A host of the client's cluster has greeted it with its ID.
+    pub(super) fn greeted(&mut self, id: ConnectionId, host: u64) {
+        let Some(connection) = self.open.get_mut(&id).filter(|it| it.host.is_none()) else {
             return;
         };
-        let peer = host.map_or(Peer::Unnamed, Peer::Host);
-        connection.peer = Some(peer);
+        connection.host = Some(host);
         let is_used = connection.is_used;
         let address = connection.address.clone();
 
-        let twins = self.open.iter().filter(|(other, it)| {
-            **other != id && it.peer == Some(peer) && (host.is_some() || it.address == address)
-        });
+        let twins = self.open.iter().filter(|(other, it)| **other != id && it.host == Some(host));
         let twins: Vec<_> = twins.map(|(other, it)| (*other, it.is_silent)).collect();
         let is_spare = twins.iter().any(|(_, is_silent)| !is_silent);
         for (twin, _) in twins.into_iter().filter(|(_, is_silent)| *is_silent) {
@@ -318,10 +306,10 @@ impl Connections {
         }
 
         let endpoint = self.endpoint(&address);
-        endpoint.host = host;
+        endpoint.host = Some(host);
         if is_spare {
             endpoint.misses += 1;
-            endpoint.missed_hosts.extend(host);
+            endpoint.missed_hosts.insert(host);
         } else {
             endpoint.restart_search();
         }
@@ -335,7 +323,7 @@ impl Connections {
         self.review(now);
         let Some(connection) = self.open.remove(&id) else { return };
         let endpoint = self.endpoint(&connection.address);
-        if connection.peer.is_some() {
+        if connection.host.is_some() {
             self.restart_searches();
         } else if endpoint.condition == Condition::Works {
             endpoint.condition = Condition::Fails;

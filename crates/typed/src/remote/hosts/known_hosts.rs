@@ -21,8 +21,8 @@ pub struct KnownHosts {
     home: Home,
     /// The addresses from the application. They never change.
     given: Vec<String>,
-    /// The hosts that a host has named last. A host before release 0.1.7 names only their addresses.
-    learnt: Vec<(Option<u64>, String)>,
+    /// The IDs and addresses of the hosts that a host has named last.
+    learnt: Vec<(u64, String)>,
     connections: Connections,
 }
 
@@ -74,11 +74,14 @@ impl KnownHosts {
         if let Some((host, address)) =
             self.learnt.iter().find(|(_, it)| self.home.must_try(it)).cloned()
         {
-            return self.reach(now, host, &address);
+            return self.reach(now, Some(host), &address);
         }
 
         let (host, address) = match random.checked_rem(self.learnt.len() as u64) {
-            Some(index) => self.learnt[index as usize].clone(),
+            Some(index) => {
+                let (host, address) = &self.learnt[index as usize];
+                (Some(*host), address.clone())
+            }
             None => (None, self.given[(random % self.given.len() as u64) as usize].clone()),
         };
         self.reach(now, host, &address)
@@ -130,16 +133,8 @@ impl KnownHosts {
                     }
                 }
                 ControlFrame::Roster(Roster { host, hosts }) => {
-                    self.connections.greeted(id, Some(host));
-                    self.learn(
-                        hosts.into_iter().map(|(host, address)| (Some(host), address)).collect(),
-                    );
-                }
-                ControlFrame::Hosts { addresses } => {
-                    self.connections.greeted(id, None);
-                    self.learn(
-                        split_addresses(&addresses).into_iter().map(|it| (None, it)).collect(),
-                    );
+                    self.connections.greeted(id, host);
+                    self.learn(hosts);
                 }
                 // The address belongs to a member of a single group. Each caller reports its refusal.
                 ControlFrame::SingleGroup { body } => connection.refuse_streams(&body),
@@ -162,7 +157,7 @@ impl KnownHosts {
         self.connections.choose_by_host(now, host, address, &balancers)
     }
 
-    fn learn(&mut self, hosts: Vec<(Option<u64>, String)>) {
+    fn learn(&mut self, hosts: Vec<(u64, String)>) {
         // A host that is starting knows no addresses yet.
         if hosts.is_empty() || hosts == self.learnt {
             return;
@@ -175,23 +170,15 @@ impl KnownHosts {
 }
 
 /// The addresses that several hosts advertise, and the given ones that no host advertises.
-fn balancers<'a>(given: &'a [String], learnt: &'a [(Option<u64>, String)]) -> Balancers<'a> {
+fn balancers<'a>(given: &'a [String], learnt: &'a [(u64, String)]) -> Balancers<'a> {
     let mut advertisers: BTreeMap<&str, (&str, usize)> = BTreeMap::new();
-    // Hosts of earlier releases cannot be told apart.
-    if learnt.iter().all(|(host, _)| host.is_some()) {
-        advertisers.extend(given.iter().map(|address| (without_scheme(address), (&**address, 0))));
-        for (_, address) in learnt {
-            advertisers.entry(without_scheme(address)).or_insert((address, 0)).1 += 1;
-        }
+    advertisers.extend(given.iter().map(|address| (without_scheme(address), (&**address, 0))));
+    for (_, address) in learnt {
+        advertisers.entry(without_scheme(address)).or_insert((address, 0)).1 += 1;
     }
     let addresses = advertisers.into_values().filter(|(_, hosts)| *hosts != 1);
     Balancers {
         addresses: addresses.map(|(address, _)| address).collect(),
         hosts: learnt.len().max(1),
     }
-}
-
-fn split_addresses(list: &str) -> Vec<String> {
-    let addresses = list.split(',').map(str::trim);
-    addresses.filter(|address| !address.is_empty()).map(str::to_owned).collect()
 }

@@ -17,7 +17,7 @@ const OPEN: u8 = 1;
 const DATA: u8 = 2;
 const CREDIT: u8 = 3;
 const CLOSE: u8 = 4;
-const HOSTS: u8 = 5;
+// Kind 5 is taken: hosts of 0.1.7 send it, and it is ignored like any unknown kind.
 const IDENTITY: u8 = 6;
 const ROSTER: u8 = 7;
 
@@ -49,8 +49,6 @@ pub struct Multiplexer {
     writable: BTreeSet<StreamId>,
     /// The streams that could not write, because the output was full.
     waiting_for_socket: BTreeSet<StreamId>,
-    /// Whether the other end sends rosters. Its lists of addresses are then only for earlier clients.
-    has_roster: bool,
     is_shut_down: bool,
 }
 
@@ -78,12 +76,10 @@ pub struct InvalidFrame;
 pub(super) enum ControlFrame {
     /// The other end has opened a stream to a group of the cluster with this ID.
     Open { stream: StreamId, cluster: u64, group: GroupId },
-    /// The identity of the host's cluster. A host before release 0.1.7 sends none.
+    /// The identity of the host's cluster.
     Identity(ClusterIdentity),
     /// The hosts with their IDs.
     Roster(Roster),
-    /// The client addresses of all hosts, separated by commas, from a host before release 0.1.7.
-    Hosts { addresses: String },
     /// The other end uses the protocol of a single group. This is its hello, or its refusal.
     SingleGroup { body: Bytes },
 }
@@ -249,11 +245,6 @@ impl Multiplexer {
             let id = StreamId(number);
             match body.try_get_u8()? {
                 OPEN => return self.receive_open(id, body).map(Some),
-                HOSTS if self.has_roster => {}
-                HOSTS => {
-                    let addresses = String::from_utf8(body.into()).map_err(|_| InvalidFrame)?;
-                    return Ok(Some(ControlFrame::Hosts { addresses }));
-                }
                 IDENTITY => {
                     let value = value_in(&body).map_err(|_| InvalidFrame)?;
                     let identity = decode_tolerantly(&value).map_err(|_| InvalidFrame)?;
@@ -261,7 +252,6 @@ impl Multiplexer {
                 }
                 ROSTER => {
                     let roster = decode_tolerantly(&body).map_err(|_| InvalidFrame)?;
-                    self.has_roster = true;
                     return Ok(Some(ControlFrame::Roster(roster)));
                 }
                 kind => self.receive_for_stream(id, kind, body)?,
@@ -270,7 +260,7 @@ impl Multiplexer {
         Ok(None)
     }
 
-    /// Tells a client the identity of the cluster. Earlier releases ignore this kind of frame.
+    /// Tells a client the identity of the cluster.
     pub(super) fn send_identity(&mut self, identity: ClusterIdentity) {
         self.send(StreamId(0), IDENTITY, &succeeded(&identity).expect("it has only numbers"));
     }
@@ -279,10 +269,8 @@ impl Multiplexer {
     pub(super) fn send_hosts(&mut self, roster: &Roster) {
         let mut encoded = Vec::new();
         encode(roster, &mut encoded).expect("it has numbers and texts");
-        let addresses: Vec<&str> = roster.hosts.iter().map(|(_, address)| &**address).collect();
-        // The receiver ignores the numbers of these frames.
+        // The receiver ignores the number of this frame.
         self.send(StreamId(0), ROSTER, &encoded);
-        self.send(StreamId(0), HOSTS, addresses.join(",").as_bytes());
     }
 
     /// Sends a whole frame of the protocol of a single group, and shuts down.
