@@ -20,7 +20,7 @@ const TARGETS: [&str; 14] = [
     "etcd_database",
     "etcd_wal",
     "backup_log",
-    "host_directory",
+    "host_metadata",
     "typed",
     "typed_value",
     "typed_streams",

@@ -1,27 +1,27 @@
-//! The directory of groups, the requests between hosts, and their backups.
+//! The metadata group, the requests between hosts, and their backups.
 
 use bytes::Bytes;
-use driftless_host::{BackupFile, Command, Directory, HostRequest, HostResponse, Survey};
+use driftless_host::{BackupFile, Command, Metadata, HostRequest, HostResponse, Survey};
 use driftless_machine::{AppliedPosition, Batch, StateMachine};
 use driftless_raft::{GroupId, NodeId};
 
 /// Takes the input as a snapshot, and its parts as commands. The state after them can be restored.
 /// The other parsers of hosts get the same input.
-pub fn directory(input: &[u8]) {
+pub fn metadata(input: &[u8]) {
     survey(input);
     backup(input);
-    let mut directory = Directory::default();
-    let _ = directory.restore(&mut &*input);
-    directory.restore(&mut &*snapshot(directory.clone())).expect("it has written the snapshot");
+    let mut metadata = Metadata::default();
+    let _ = metadata.restore(&mut &*input);
+    metadata.restore(&mut &*snapshot(metadata.clone())).expect("it has written the snapshot");
 
     let commands: Vec<Bytes> =
         input.split(|byte| *byte == b'|').map(Bytes::copy_from_slice).collect();
     let snapshot = snapshot(after(&commands));
-    Directory::default().restore(&mut &*snapshot).expect("it has written the snapshot");
+    Metadata::default().restore(&mut &*snapshot).expect("it has written the snapshot");
 }
 
-/// Valid inputs for [`directory`].
-pub fn directory_seeds() -> Vec<Vec<u8>> {
+/// Valid inputs for [`metadata`].
+pub fn metadata_seeds() -> Vec<Vec<u8>> {
     let (group, host) = (GroupId(7), NodeId(1));
     let commands = [
         Command::Register { host, incarnation: 5, client_address: "host:1".into() },
@@ -41,8 +41,8 @@ fn survey(input: &[u8]) {
     if let Ok(response) = HostResponse::decode(Bytes::copy_from_slice(input)) {
         HostResponse::decode(response.encode()).expect("it was encoded");
         let mut survey = Survey::default();
-        let directory = after(&[Command::Create(GroupId(0), [NodeId(0)].into()).encode()]);
-        survey.add_round(directory.read(Clone::clone), vec![(NodeId(0), response)]);
+        let metadata = after(&[Command::Create(GroupId(0), [NodeId(0)].into()).encode()]);
+        survey.add_round(metadata.read(Clone::clone), vec![(NodeId(0), response)]);
         survey.health(NodeId(0));
         survey.plan_recoveries(None);
         survey.plan_drain(NodeId(0));
@@ -63,14 +63,14 @@ fn backup(input: &[u8]) {
     let _ = BackupFile::verify(Box::new(std::io::Cursor::new(file)));
 }
 
-fn after(commands: &[Bytes]) -> Directory {
-    let (mut directory, through) = (Directory::default(), AppliedPosition::default());
-    directory.apply(&Batch { through, commands, sidecar: &|_| Bytes::new() });
-    directory
+fn after(commands: &[Bytes]) -> Metadata {
+    let (mut metadata, through) = (Metadata::default(), AppliedPosition::default());
+    metadata.apply(&Batch { through, commands, sidecar: &|_| Bytes::new() });
+    metadata
 }
 
-fn snapshot(mut directory: Directory) -> Vec<u8> {
+fn snapshot(mut metadata: Metadata) -> Vec<u8> {
     let mut bytes = Vec::new();
-    directory.snapshot().read_chunk(usize::MAX, &mut bytes).expect("it is in memory");
+    metadata.snapshot().read_chunk(usize::MAX, &mut bytes).expect("it is in memory");
     bytes
 }

@@ -1,10 +1,10 @@
 //! Why a backup cannot be used.
 
 use driftless::RestoreMemberError;
+use driftless_data_dir::ConfigError;
 use driftless_etcd_files::schema::SchemaError;
 use driftless_etcd_files::wal::WalError;
 use driftless_kv::BuildError;
-use driftless_member::ConfigError;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;

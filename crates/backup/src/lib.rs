@@ -50,7 +50,7 @@ pub use create::NewCluster;
 pub use daemon::{BackupDaemon, BackupEvent};
 pub use download::{SavedSnapshot, save_snapshot};
 #[doc(hidden)]
-pub use driftless_member::data_dir::RestoreTarget;
+pub use driftless_data_dir::data_dir::RestoreTarget;
 pub use error::BackupError;
 #[doc(hidden)]
 pub use etcd_member::EtcdMember;

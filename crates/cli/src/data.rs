@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::output::print;
 use crate::owner::KeepOwner;
 use clap::{Args, Subcommand};
-use driftless_member::data_dir::{Outcome, Refusal, Replacement};
+use driftless_data_dir::data_dir::{Outcome, Refusal, Replacement};
 use std::path::{Path, PathBuf};
 
 /// Set the data of a stopped member aside, or undo that or a restore

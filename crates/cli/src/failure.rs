@@ -6,7 +6,7 @@ use driftless_api::error_texts;
 use driftless_api::escape::escape_within_lines;
 use driftless_backup::{BackupError, CopyError};
 use driftless_client::are_all_refused;
-use driftless_member::VerifyError;
+use driftless_data_dir::VerifyError;
 use serde_json::json;
 use std::fmt::{self, Display};
 use std::io;

@@ -7,7 +7,7 @@ use clap::Args;
 use driftless_backup::hand_back::{
     ClusterVersion, HandBackError, HandBackOptions, HandedBack, Written, hand_back_with,
 };
-use driftless_member::data_dir::Inventory;
+use driftless_data_dir::data_dir::Inventory;
 use std::path::PathBuf;
 
 /// Turn the data directory of a stopped member into that of an etcd member

@@ -5,7 +5,7 @@ use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
 use driftless::{RecoverError, Recovered, recover};
-use driftless_member::data_dir::DataDir;
+use driftless_data_dir::data_dir::DataDir;
 use serde_json::json;
 use std::path::PathBuf;
 

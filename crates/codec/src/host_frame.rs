@@ -37,8 +37,8 @@ pub enum HostFrame {
 pub struct HostHeartbeat {
     /// Whether the sender has begun to start its members.
     pub is_serving: bool,
-    /// The last entry of the directory that the sender has carried out.
-    pub directory_index: Index,
+    /// The last entry of the metadata group that the sender has carried out.
+    pub metadata_index: Index,
     /// The number of bytes that the sender has received on this connection.
     pub received_bytes: u64,
     /// True in every heartbeat. A host sends a [`HostFrame::Request`] only after it has received this.
@@ -50,7 +50,7 @@ impl HostHeartbeat {
     pub fn encode(self) -> Vec<Bytes> {
         let mut parts = Parts::new(18);
         parts.open.put_u8(self.is_serving.into());
-        parts.open.put_u64_le(self.directory_index.0);
+        parts.open.put_u64_le(self.metadata_index.0);
         parts.open.put_u64_le(self.received_bytes);
         parts.open.put_u8(self.answers_requests.into());
         parts.finish(HEARTBEAT, GroupId(0))
@@ -98,7 +98,7 @@ impl HostFrame {
         let mut reader = Reader::new(frame.slice(HEADER_BYTES..));
         Ok(Self::Heartbeat(HostHeartbeat {
             is_serving: reader.bool("whether the host serves")?,
-            directory_index: Index(reader.u64("the index of the directory")?),
+            metadata_index: Index(reader.u64("the index of the metadata group")?),
             received_bytes: reader.u64("the bytes received")?,
             answers_requests: reader.bool("whether the host answers")?,
         }))

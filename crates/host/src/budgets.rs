@@ -1,6 +1,6 @@
 //! Divides the memory and the log's space among the members. The host sets the limits of a node before each event.
 
-use crate::directory::Slot;
+use crate::metadata::Slot;
 use driftless_node::Memory;
 use driftless_node::log::Room;
 use std::collections::BTreeMap;

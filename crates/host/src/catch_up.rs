@@ -4,7 +4,7 @@
 //! a connection with the commits of all other groups. A node sends the data as soon as it is read, so the
 //! host delays the reads.
 
-use crate::directory::Slot;
+use crate::metadata::Slot;
 use driftless_node::raft::NodeId;
 use driftless_node::{LogJob, SnapshotJob};
 use std::collections::{BTreeMap, VecDeque};

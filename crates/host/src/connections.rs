@@ -47,7 +47,7 @@ pub(crate) enum Direction {
 
 #[derive(Debug)]
 pub(crate) struct Connection {
-    /// The other host, once the directory's node has completed the handshake.
+    /// The other host, once the metadata group's node has completed the handshake.
     pub(crate) host: Option<NodeId>,
     pub(crate) direction: Direction,
     /// The groups whose channels this end has closed, until the other end confirms it. Frames of the old
@@ -68,8 +68,8 @@ pub(crate) struct Connection {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct OwnStatus {
     is_serving: bool,
-    /// The last entry of the directory that this host has applied.
-    directory_index: Index,
+    /// The last entry of the metadata group that this host has applied.
+    metadata_index: Index,
 }
 
 impl Connections {
@@ -213,25 +213,25 @@ impl Connections {
         connection.sent_bytes.saturating_sub(connection.theirs.received_bytes)
     }
 
-    /// This host serves, and has applied the directory up to this index. The others learn a change at once.
+    /// This host serves, and has applied the metadata group up to this index. The others learn a change at once.
     pub(crate) fn announce_serving(
         &mut self,
-        directory_index: Index,
+        metadata_index: Index,
         actions: &mut Vec<HostAction>,
     ) {
-        let status = OwnStatus { is_serving: true, directory_index };
+        let status = OwnStatus { is_serving: true, metadata_index };
         if self.own != status {
             self.own = status;
             self.send_heartbeats(actions);
         }
     }
 
-    /// The last entry of the directory that this host and all connected, serving hosts have applied.
-    pub(crate) fn directory_index_of_all(&self) -> Index {
-        let mut lowest = self.own.directory_index;
+    /// The last entry of the metadata group that this host and all connected, serving hosts have applied.
+    pub(crate) fn metadata_index_of_all(&self) -> Index {
+        let mut lowest = self.own.metadata_index;
         for connection in self.all.values() {
             if connection.theirs.is_serving {
-                lowest = lowest.min(connection.theirs.directory_index);
+                lowest = lowest.min(connection.theirs.metadata_index);
             }
         }
         lowest
@@ -275,7 +275,7 @@ impl Connection {
         }
         let heartbeat = HostHeartbeat {
             is_serving: own.is_serving,
-            directory_index: own.directory_index,
+            metadata_index: own.metadata_index,
             received_bytes: self.received_bytes,
             answers_requests: true,
         };

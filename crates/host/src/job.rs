@@ -1,9 +1,9 @@
 //! Work that can take long, and that the environment therefore runs on other threads.
 
 use crate::calls::CallId;
-use crate::directory::Slot;
 use crate::files::GroupDisk;
 use crate::machine::{Applied, Applying, Machine};
+use crate::metadata::Slot;
 use crate::panics::catch_panic;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::Durable;

@@ -5,8 +5,8 @@
 //! for each of its members. Like a node, it takes events and returns actions, and has no threads, sockets
 //! or clocks. So the simulator runs it too.
 //!
-//! All hosts are members of one further group, the *directory*, which records where each group has its
-//! members. The links of the directory's node are the connections between the hosts. The other nodes
+//! All hosts are members of one further group, the *metadata group*, which records where each group has its
+//! members. The links of the metadata group's node are the connections between the hosts. The other nodes
 //! get *channels* on these connections, and use them as their links.
 //!
 //! # The path of a command
@@ -26,11 +26,11 @@
 //! | path | job |
 //! |---|---|
 //! | `port.rs` | the events and the actions |
-//! | `core/` | passes events to the members, and follows the directory |
+//! | `core/` | passes events to the members, and follows the metadata group |
 //! | `member/` | one member: its node, its channels, its jobs, and its duties as a leader |
 //! | `log/` | the work of the log's thread |
 //! | `job.rs` | the work of the other threads |
-//! | `directory/` | the state machine of the directory |
+//! | `metadata/` | the state machine of the metadata group |
 //! | `placement.rs` | starts and erases members |
 //! | `schedule.rs` | the timers of the members, and the order in which they wake after a failure |
 //! | `shared.rs` | the part of the host that members use |
@@ -53,12 +53,12 @@ mod calls;
 mod catch_up;
 mod connections;
 mod core;
-mod directory;
 mod files;
 mod job;
 mod log;
 mod machine;
 mod member;
+mod metadata;
 mod panics;
 mod placement;
 mod port;
@@ -75,16 +75,16 @@ mod wire;
 pub use backup::{Backup, BackupFile, BackupRequest, ReadSeek, Salvage, restore};
 pub use calls::{HostRequest, HostResponse};
 pub use core::HostCore;
-pub use directory::{
-    Command, DIRECTORY, Directory, GroupRecord, HOST_ID_MAX, Move, Placement, Recoveries, Reply,
-    Slot, State, VERSION, host_of,
-};
 pub use files::{Files, GroupDisk};
 pub use job::{Job, JobDone, JobKind};
 pub use log::{
     IdleRun, LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Stored, StoredMember,
 };
 pub use machine::{Machine, erased, erased_with};
+pub use metadata::{
+    Command, GroupRecord, HOST_ID_MAX, METADATA_GROUP, Metadata, Move, Placement, Recoveries,
+    Reply, Slot, State, VERSION, host_of,
+};
 pub use port::{Factory, HostAction, HostEvent, Import, MemberEvent, Settings, WAKING_MAX};
 pub use report::{HostReport, MachineRange};
 pub use summary::{name_groups, name_hosts, summarise};

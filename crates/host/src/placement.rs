@@ -1,14 +1,14 @@
-//! Starts and erases the members of a host, as the directory says.
+//! Starts and erases the members of a host, as the metadata group says.
 //!
 //! A member starts in two steps, because opening a state machine can take long. [`Placements::place`]
 //! opens it in a job, and [`Placements::start`] then creates the node.
 
-use crate::directory::{Command, DIRECTORY, GroupRecord, Placement, Slot, State, host_of};
 use crate::files::Files;
 use crate::job::{Job, Outcome};
 use crate::log::{LogTask, StoredMember};
 use crate::machine::Machine;
 use crate::member::Member;
+use crate::metadata::{Command, GroupRecord, METADATA_GROUP, Placement, Slot, State, host_of};
 use crate::panics::catch_panic;
 use crate::port::HostAction;
 use crate::report::{MemberReport, MemberState};
@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 ///
 /// # Invariants
 ///
-/// - `groups` is the inverse of `placed`, and also has the directory.
+/// - `groups` is the inverse of `placed`, and also has the metadata group.
 /// - A member is erased before the next member of its group is placed. Late results for its slot then
 ///   find no group, so they never reach the new member.
 pub(crate) struct Placements {
@@ -47,7 +47,7 @@ impl Placements {
         identity: Identity,
         stored: BTreeMap<Slot, StoredMember>,
     ) -> Self {
-        let groups = BTreeMap::from([(Slot::DIRECTORY, DIRECTORY)]);
+        let groups = BTreeMap::from([(Slot::METADATA, METADATA_GROUP)]);
         Self {
             files,
             identity,
@@ -64,13 +64,13 @@ impl Placements {
         self.groups.get(&slot).copied()
     }
 
-    /// Whether the directory knows this host with its current disk.
+    /// Whether the metadata group knows this host with its current disk.
     pub(crate) fn knows_disk(&self, state: &State) -> bool {
         let registered = state.registration(self.identity.node_id);
         registered.is_some_and(|host| host.incarnation == self.identity.incarnation)
     }
 
-    /// The command that registers this host, unless the directory is up to date.
+    /// The command that registers this host, unless the metadata group is up to date.
     pub(crate) fn registration(&self, state: &State, client_address: &str) -> Option<Command> {
         let Identity { node_id: host, incarnation, .. } = self.identity;
         if let Some(known) = state.registration(host)
@@ -82,12 +82,12 @@ impl Placements {
         Some(Command::Register { host, incarnation, client_address: client_address.to_owned() })
     }
 
-    /// The member of `group` that the directory wants on this host.
+    /// The member of `group` that the metadata group wants on this host.
     pub(crate) fn wanted(&self, state: &State, group: GroupId) -> Option<Placement> {
         state.group(group).ok()?.on(self.identity.node_id)
     }
 
-    /// The members that the directory wants on this host, and whose data the host has.
+    /// The members that the metadata group wants on this host, and whose data the host has.
     pub(crate) fn resumable(&self, state: &State) -> Vec<(GroupId, Placement)> {
         let wanted = state
             .groups()
@@ -148,9 +148,9 @@ impl Placements {
         })
     }
 
-    /// Follows the directory's list of the members of `group` that keep their data, and erases those that have left it.
+    /// Follows the list of the members of `group` that keep their data, and erases those that have left it.
     pub(crate) fn update_set_aside(&mut self, group: GroupId, shared: &mut Shared) {
-        let listed: Vec<Slot> = shared.directory.read(|state| {
+        let listed: Vec<Slot> = shared.metadata.read(|state| {
             let all =
                 state.group(group).into_iter().flat_map(|record| &record.recoveries.set_aside);
             all.filter(|old| host_of(old.member) == self.identity.node_id)
@@ -185,7 +185,7 @@ impl Placements {
         self.erase_files(slot, stopped, shared);
     }
 
-    /// Erases the data of the members that the directory has dropped while this host was down.
+    /// Erases the data of the members that the metadata group has dropped while this host was down.
     pub(crate) fn erase_unplaced(&mut self, shared: &mut Shared) {
         let in_log: Vec<Slot> = self.stored.keys().copied().collect();
         for slot in in_log {
@@ -239,8 +239,8 @@ impl Placements {
     ) -> Result<Node, String> {
         let Placement { member, slot, .. } = placement;
         // The group may have been deleted during the job. The next flush then erases the member.
-        let record = shared.directory.read(|state| state.group(group).cloned().unwrap_or_default());
-        let has_lost_disk = shared.directory.read(|state| state.has_lost_disk(placement));
+        let record = shared.metadata.read(|state| state.group(group).cloned().unwrap_or_default());
+        let has_lost_disk = shared.metadata.read(|state| state.has_lost_disk(placement));
         let StoredMember { recovered, peers } = if let Some(stored) = self.stored.remove(&slot) {
             stored
         } else {

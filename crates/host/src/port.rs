@@ -28,7 +28,7 @@ type Throttle = dyn Fn(Box<dyn Snapshot>) -> Box<dyn Snapshot> + Send + Sync;
 /// The settings of a host.
 #[derive(Clone)]
 pub struct Settings {
-    /// The options of the directory's node, from which those of the other nodes follow. The limits of
+    /// The options of the metadata group's node, from which those of the other nodes follow. The limits of
     /// the memory are those of all groups together.
     pub options: NodeOptions,
     /// Creates the state machines.
@@ -135,7 +135,7 @@ pub enum HostAction {
     Erased(GroupId),
     /// The host serves. This action is repeated whenever one of its indexes changes.
     Serving {
-        /// The last entry of the directory that this host has applied.
+        /// The last entry of the metadata group that this host has applied.
         applied: Index,
         /// The last entry that this host and all connected, serving hosts have applied.
         applied_by_all: Index,

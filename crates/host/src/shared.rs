@@ -7,7 +7,7 @@ use crate::budgets::{MemoryBudget, SpaceBudget};
 use crate::calls::{CallId, HostResponse};
 use crate::catch_up::{CatchUp, Read};
 use crate::connections::Connections;
-use crate::directory::{Command, Directory};
+use crate::metadata::{Command, Metadata};
 use crate::port::{HostAction, Settings};
 use crate::random::Random;
 use driftless_node::raft::{GroupId, Moment, NodeId, Time};
@@ -20,7 +20,7 @@ pub(crate) const OWN_TOKENS: u64 = 1 << 62;
 
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
-    pub(crate) directory: Directory,
+    pub(crate) metadata: Metadata,
     /// The peer addresses of the hosts.
     pub(crate) addresses: BTreeMap<NodeId, String>,
 
@@ -30,7 +30,7 @@ pub(crate) struct Shared {
     pub(crate) wall_clock: Duration,
     /// How often the process has been paused. A member compares it in its next turn, so a pause wakes no group.
     pub(crate) pauses: u64,
-    /// Whether the connection to another host waits for the disk. The member of the directory sets this.
+    /// Whether the connection to another host waits for the disk. The member of the metadata group sets this.
     pub(crate) has_waiting_handshake: bool,
     /// Set while another cluster seems to have replaced that of this host (`core/reconcile.rs`).
     pub(crate) is_superseded: bool,
@@ -45,11 +45,11 @@ pub(crate) struct Shared {
 
     /// The output of the host's next flush.
     pub(crate) actions: Vec<HostAction>,
-    /// The requests that the directory's node has not received yet.
-    pub(crate) to_directory: Vec<DirectoryRequest>,
+    /// The requests that the metadata group's node has not received yet.
+    pub(crate) to_metadata: Vec<MetadataRequest>,
     /// Its answers to such requests.
-    pub(crate) from_directory: Vec<DirectoryAnswer>,
-    /// The connections that the directory's node wants closed.
+    pub(crate) from_metadata: Vec<MetadataAnswer>,
+    /// The connections that the metadata group's node wants closed.
     pub(crate) links_to_close: Vec<LinkId>,
     /// The responses to hosts that are not sent yet.
     pub(crate) responses: Vec<(CallId, HostResponse)>,
@@ -63,7 +63,7 @@ pub(crate) struct Buffers {
     pub(crate) steps: StepBuffers,
 }
 
-pub(crate) struct DirectoryRequest {
+pub(crate) struct MetadataRequest {
     pub(crate) from: Requester,
     pub(crate) operation: Operation,
 }
@@ -78,11 +78,11 @@ pub(crate) enum Requester {
 
 pub(crate) enum Operation {
     Propose(Command),
-    /// Waits until this host's copy of the directory is current.
+    /// Waits until this host's copy of the metadata is current.
     ReadBarrier,
 }
 
-pub(crate) struct DirectoryAnswer {
+pub(crate) struct MetadataAnswer {
     pub(crate) token: RequestToken,
     pub(crate) answer: Answer,
 }
@@ -94,7 +94,7 @@ impl Shared {
         let memory_limit =
             Memory { pending: options.pending_bytes_max, cached: options.cache_bytes_max };
         Self {
-            directory: Directory::default(),
+            metadata: Metadata::default(),
             addresses: options.addresses.clone(),
             now: moment.now,
             wall_clock: Duration::ZERO,
@@ -108,8 +108,8 @@ impl Shared {
             catch_up: CatchUp::new(chunk_bytes),
             buffers: Buffers::default(),
             actions: Vec::new(),
-            to_directory: Vec::new(),
-            from_directory: Vec::new(),
+            to_metadata: Vec::new(),
+            from_metadata: Vec::new(),
             links_to_close: Vec::new(),
             responses: Vec::new(),
             settings,
@@ -140,8 +140,8 @@ impl Shared {
         self.responses.push((call, HostResponse::Failed(why.into())));
     }
 
-    pub(crate) fn ask_directory(&mut self, from: Requester, operation: Operation) {
-        self.to_directory.push(DirectoryRequest { from, operation });
+    pub(crate) fn ask_metadata(&mut self, from: Requester, operation: Operation) {
+        self.to_metadata.push(MetadataRequest { from, operation });
     }
 
     /// Takes a read whose data the connection to its receiver can take now.

@@ -1,6 +1,6 @@
 //! Chooses the log from which a group continues after it has lost its majority, and says what the surviving logs prove.
 
-use crate::directory::host_of;
+use crate::metadata::host_of;
 use crate::report::LogFacts;
 use crate::summary::name_hosts;
 use driftless_node::raft::{Membership, NodeId};

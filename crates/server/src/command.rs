@@ -6,7 +6,7 @@ use crate::logger;
 use crate::serve::preflight::{Findings, preflight};
 use crate::serve::run;
 use crate::service::ETCD_VERSION;
-use driftless_member::data_dir::Owner;
+use driftless_data_dir::data_dir::Owner;
 use std::io::{BufRead, Write};
 use std::process::ExitCode;
 use tokio::sync::oneshot;

@@ -3,8 +3,8 @@
 use crate::config::{ConfigError, Url};
 use driftless::{LookupError, NodeFailure, OpenError, StartError, StopReason};
 use driftless_backup::BackupError;
+use driftless_data_dir::data_dir::DataDirError;
 use driftless_etcd_files::wal::WalError;
-use driftless_member::data_dir::DataDirError;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};

@@ -11,8 +11,8 @@ use driftless::{
     ClusterId, LookupError, LookupResult, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
 };
 use driftless_api as pb;
-use driftless_member::data_dir::DataDir;
-use driftless_member::share_address;
+use driftless_data_dir::data_dir::DataDir;
+use driftless_data_dir::share_address;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::task::JoinSet;

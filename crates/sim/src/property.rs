@@ -1,6 +1,6 @@
 //! The checked properties, and how a check reports a violation.
 
-use driftless_host::DIRECTORY;
+use driftless_host::METADATA_GROUP;
 use driftless_node::raft::GroupId;
 use std::sync::{Arc, OnceLock};
 
@@ -93,7 +93,7 @@ impl Breach {
     pub(crate) fn in_group(self, group: GroupId) -> Self {
         let Self(property, detail) = self;
         match group {
-            DIRECTORY => Self(property, format!("the metadata group: {detail}")),
+            METADATA_GROUP => Self(property, format!("the metadata group: {detail}")),
             GroupId(id) => Self(property, format!("group {id}: {detail}")),
         }
     }

@@ -1,6 +1,6 @@
 //! [`Error`]: why a run failed, or a member could not be started.
 
-use driftless_member::VerifyError;
+use driftless_data_dir::VerifyError;
 use std::io;
 use std::path::PathBuf;
 

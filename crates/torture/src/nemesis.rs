@@ -7,7 +7,7 @@ use crate::restarts::Restarts;
 use driftless_api as pb;
 use driftless_api::client::MaintenanceClient;
 use driftless_client::scrape::{Metrics, scrape};
-use driftless_member::verify_log;
+use driftless_data_dir::verify_log;
 use driftless_sim::random::Random;
 use rustix::process::Signal;
 use std::time::Duration;

@@ -10,7 +10,7 @@ use crate::{Output, TIMEOUT};
 use driftless_api as pb;
 use driftless_api::client::{ClusterClient, MaintenanceClient};
 use driftless_client::{connect, describe};
-use driftless_member::verify_log;
+use driftless_data_dir::verify_log;
 use driftless_sim::node::StartMode;
 use driftless_sim::random::Random;
 use std::time::Duration;

@@ -113,7 +113,7 @@ const SERVER: &[PackageRule] = &[
             "driftless-backup",
             "driftless-client",
             "driftless-etcd-files",
-            "driftless-member",
+            "driftless-data-dir",
             "driftless-tls",
             "driftless-torture",
             "driftless-bench",
@@ -137,7 +137,7 @@ const SERVER: &[PackageRule] = &[
             "driftless-kv",
             "driftless-etcd-files",
             "driftless-http2",
-            "driftless-member",
+            "driftless-data-dir",
             "driftless-takeover",
             "driftless-tls",
         ],
@@ -161,8 +161,8 @@ const SERVER: &[PackageRule] = &[
         imports: &[],
     },
     PackageRule {
-        name: "driftless-member",
-        folder: "crates/member",
+        name: "driftless-data-dir",
+        folder: "crates/data-dir",
         what: "the data directory, value file and initial cluster of a member",
         imports: &[
             "driftless",
@@ -194,7 +194,7 @@ const SERVER: &[PackageRule] = &[
             "driftless-client",
             "driftless-etcd-files",
             "driftless-kv",
-            "driftless-member",
+            "driftless-data-dir",
             "driftless-takeover",
         ],
     },
@@ -220,7 +220,7 @@ const SERVER: &[PackageRule] = &[
         name: "driftless-torture",
         folder: "crates/torture",
         what: "members as child processes, and `torture`: real faults under load",
-        imports: &["driftless-api", "driftless-client", "driftless-member", "driftless-sim"],
+        imports: &["driftless-api", "driftless-client", "driftless-data-dir", "driftless-sim"],
     },
 ];
 

@@ -1,7 +1,7 @@
 //! etcd compares the size of its database file with its quota. That file can be twice as large as the
 //! store of Driftless, which counts keys and values.
 
-use driftless_member::data_dir::DataDir;
+use driftless_data_dir::data_dir::DataDir;
 use std::io;
 
 /// etcd's default for `--quota-backend-bytes`.

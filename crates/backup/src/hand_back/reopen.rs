@@ -2,9 +2,9 @@
 
 use super::{HandBackError, translate_entries};
 use crate::{BackupError, EtcdMember};
+use driftless_data_dir::data_dir::{EtcdDir, HandBack};
+use driftless_data_dir::stopped::StoppedMember;
 use driftless_etcd_files::wal::HardState;
-use driftless_member::data_dir::{EtcdDir, HandBack};
-use driftless_member::stopped::StoppedMember;
 use driftless_takeover::Rollback;
 use std::io;
 

@@ -9,11 +9,11 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use driftless_api as pb;
 use driftless_api::request_op::Request;
+use driftless_data_dir::stopped::{StoppedError, StoppedMember};
 use driftless_etcd_files::wal::TRANSLATED_END;
 use driftless_kv::auth::AuthCommand;
 use driftless_kv::lease::LeaseCommand;
 use driftless_kv::{Command, Event, EventKind, KeyValue, Reader};
-use driftless_member::stopped::{StoppedError, StoppedMember};
 use prost::Message;
 
 /// Applies an entry that contains `command`, and returns the data of etcd's entry.

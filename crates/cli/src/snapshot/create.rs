@@ -9,7 +9,7 @@ use crate::owner::KeepOwner;
 use clap::Args;
 use driftless_backup::RestoreTarget;
 use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster};
-use driftless_member::data_dir::{DataDir, Inventory, Outcome, Refusal, Replacement};
+use driftless_data_dir::data_dir::{DataDir, Inventory, Outcome, Refusal, Replacement};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

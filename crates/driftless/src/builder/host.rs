@@ -13,7 +13,7 @@ use crate::storage::disk::RealDisk;
 use crate::storage::metered::Metered;
 use crate::storage::restore::Restoring;
 use crate::storage::{InitialState, open_log};
-use driftless_host::{BackupFile, DIRECTORY, Files, HOST_ID_MAX, LogPort, restore};
+use driftless_host::{BackupFile, Files, HOST_ID_MAX, LogPort, METADATA_GROUP, restore};
 use driftless_node::log::{Identity, Options as LogOptions, Owner};
 use std::fs::File;
 use std::io::BufReader;
@@ -109,7 +109,7 @@ impl Builder<Groups> {
             .map_err(StartError::Restore)
     }
 
-    /// Opens the data directory. A new log begins with only the directory of groups.
+    /// Opens the data directory. A new log begins with only the metadata group.
     fn open_host_storage(
         &self,
         initial: &InitialState,
@@ -126,12 +126,12 @@ impl Builder<Groups> {
             disk.path(),
             files.for_log(),
             owner,
-            DIRECTORY,
+            METADATA_GROUP,
             initial,
             log_options,
         )?;
-        // The directory of groups has the highest ID, so it is the last group in the log of a host.
-        if opened.groups.last().is_none_or(|last| last.group != DIRECTORY) {
+        // The metadata group has the highest ID, so it is the last group in the log of a host.
+        if opened.groups.last().is_none_or(|last| last.group != METADATA_GROUP) {
             return Err(StartError::Host(
                 "the data directory belongs to a member of a single group: start it with `start`, or \
                  choose another directory",

@@ -108,7 +108,7 @@ impl Host {
         request: Option<Request<'_>>,
     ) -> Result<Reply, AdminError> {
         let record = self
-            .read_directory(|directory| directory.group(group).cloned())
+            .read_metadata(|metadata| metadata.group(group).cloned())
             .map_err(|reply| refusal(group, reply))?;
         match request {
             Some(Request::Status) => self.status_of_group(group, &record).await.map(Reply::Text),
@@ -163,10 +163,10 @@ impl Host {
         group: GroupId,
         confirmed: Option<u32>,
     ) -> Result<String, AdminError> {
-        self.refresh_directory().await?;
+        self.refresh_metadata().await?;
         let deleted = format!("Group {} is deleted.\n", group.0);
         let hosts = match self
-            .read_directory(|directory| directory.group(group).map(GroupRecord::hosts))
+            .read_metadata(|metadata| metadata.group(group).map(GroupRecord::hosts))
             .map_err(|reply| refusal(group, reply))
         {
             Err(GroupError::Deleted(_)) => return Ok(deleted),

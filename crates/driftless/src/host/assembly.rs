@@ -140,7 +140,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
     );
 
     let host = Host {
-        directory: handles.directory,
+        metadata: handles.metadata,
         view: handles.view,
         kinds,
         inbox,
@@ -153,7 +153,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
         client_address: client_port.as_deref().map(BoundPort::address),
     };
     if let Some(links) = peer_links {
-        let respondent = Respondent::new(&host.directory, cluster, &parts.options.raft);
+        let respondent = Respondent::new(&host.metadata, cluster, &parts.options.raft);
         links.inquiries.get_or_init(|| respondent.into_handler());
     }
     let client_threads = match client_port {
@@ -233,7 +233,7 @@ impl HostParts {
         Certificates(security.iter().chain(for_clients).cloned().collect())
     }
 
-    /// The address that the host registers in the directory, so that other hosts can redirect clients.
+    /// The address that the host registers in the metadata group, so that other hosts can redirect clients.
     fn advertised_client_address(&self) -> Option<String> {
         let id = self.options.raft.id;
         let port = match &self.network {

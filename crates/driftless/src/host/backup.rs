@@ -27,7 +27,7 @@ impl Host {
     /// Writes a backup of all groups to `file`, from which a new cluster can [start](crate::Builder::start_from). Each group
     /// has all commands that it acknowledged before this call, but **the groups are from different points in time**.
     ///
-    /// The directory and every group need a majority. The file appears atomically, and only its owner can read it.
+    /// The metadata group and every group need a majority. The file appears atomically, and only its owner can read it.
     /// If the future is dropped, the file may still appear.
     pub async fn export(&self, file: impl AsRef<Path>) -> Result<(), GroupError> {
         self.export_without(file, []).await
@@ -140,10 +140,10 @@ impl Host {
         &self,
         without: BTreeSet<GroupId>,
     ) -> Result<BackupParts, GroupError> {
-        self.refresh_directory().await?;
+        self.refresh_metadata().await?;
         for &group in &without {
             if let Some(reply @ Reply::Unknown) =
-                self.read_directory(|directory| directory.group(group).err())
+                self.read_metadata(|metadata| metadata.group(group).err())
             {
                 return Err(refusal(group, reply));
             }
@@ -167,13 +167,13 @@ impl Host {
         let id = getrandom::u64().map_err(|error| error.to_string())?;
         let this_host = self.id();
         let mut backup =
-            self.read_directory(|directory| Backup::new(directory, this_host, id, without));
+            self.read_metadata(|metadata| Backup::new(metadata, this_host, id, without));
         let operation = self.operations.begin("the backup".into());
         let mut responses = JoinSet::new();
         loop {
-            let now = self.directory.shared.clock.now();
+            let now = self.metadata.shared.clock.now();
             for BackupRequest { group, to, request, after_us } in
-                self.read_directory(|directory| backup.advance(directory, now))?
+                self.read_metadata(|metadata| backup.advance(metadata, now))?
             {
                 let host = self.clone();
                 responses.spawn(async move {

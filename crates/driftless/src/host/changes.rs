@@ -1,13 +1,13 @@
 //! Creates, moves and deletes groups, and removes hosts.
 //!
-//! Each change is a command to the directory. The hosts act on it when they apply it, so a committed change
+//! Each change is a command to the metadata group. The hosts act on it when they apply it, so a committed change
 //! of a group is completed even if its caller has crashed.
 
-use super::directory::{any_group_on, hosts_of, move_target, was_created_on};
 use super::error::{GroupError, refusal};
 use super::handle::Host;
+use super::metadata::{any_group_on, hosts_of, move_target, was_created_on};
 use super::view::View;
-use driftless_host::{Command, DIRECTORY, Reply, State, VERSION};
+use driftless_host::{Command, METADATA_GROUP, Reply, State, VERSION};
 use driftless_node::RequestError;
 use driftless_node::raft::{GroupId, Index, NodeId};
 use std::collections::BTreeSet;
@@ -29,7 +29,7 @@ impl Host {
     ) -> Result<(), GroupError> {
         let hosts: BTreeSet<NodeId> = hosts.into_iter().collect();
         self.wait_until_serving(self.deadline()).await?;
-        if self.read_directory(|directory| was_created_on(directory, group, &hosts)) {
+        if self.read_metadata(|metadata| was_created_on(metadata, group, &hosts)) {
             return Ok(());
         }
         self.check_new_group(group, &hosts).await?;
@@ -53,10 +53,10 @@ impl Host {
         self.change_group(group, &hosts, &Command::Move(group, hosts.clone())).await?;
 
         // The move ends when it is complete, when it is replaced, or when the group is deleted.
-        let has_ended = |_: &View, directory: &State| move_target(directory, group) != Some(&hosts);
+        let has_ended = |_: &View, metadata: &State| move_target(metadata, group) != Some(&hosts);
         self.wait_until(deadline, has_ended).await?;
-        self.read_directory(|directory| check_move_is_complete(directory, group, &hosts))?;
-        self.wait_for_propagation(self.directory.status().applied_index).await
+        self.read_metadata(|metadata| check_move_is_complete(metadata, group, &hosts))?;
+        self.wait_for_propagation(self.metadata.status().applied_index).await
     }
 
     /// Deletes a group with its data, on a host that is down at its next start. Its handles end as
@@ -72,7 +72,7 @@ impl Host {
     pub async fn remove_host(&self, host: NodeId) -> Result<(), GroupError> {
         let deadline = self.deadline();
         self.wait_until_serving(deadline).await?;
-        self.directory.read_barrier(deadline).await?;
+        self.metadata.read_barrier(deadline).await?;
         let hosts = self.hosts();
         if hosts.removed.contains(&host) {
             return Ok(());
@@ -81,10 +81,10 @@ impl Host {
             return Err(GroupError::Invalid(format!("there is no host {}", host.0)));
         }
         self.retire_host(host, deadline).await?;
-        let Err(error) = self.directory.remove(host, deadline).await else { return Ok(()) };
+        let Err(error) = self.metadata.remove(host, deadline).await else { return Ok(()) };
         if !error.may_be_done() {
             // The host remains, so it must accept groups again.
-            let kept = self.directory.propose(Command::Keep(host).encode(), self.deadline()).await;
+            let kept = self.metadata.propose(Command::Keep(host).encode(), self.deadline()).await;
             if kept.is_err() {
                 // The host may still be retired. This error tells the caller to repeat the call.
                 return Err(RequestError::TimedOut.into());
@@ -93,15 +93,15 @@ impl Host {
         Err(error.into())
     }
 
-    /// Lets the directory check that `host` has no members, and refuse new ones there. A check by the
+    /// Lets the metadata group check that `host` has no members, and refuse new ones there. A check by the
     /// caller would not be enough, because another host could place a group before the removal.
     async fn retire_host(&self, host: NodeId, deadline: Instant) -> Result<(), GroupError> {
-        let applied = self.directory.propose(Command::Retire(host).encode(), deadline).await?;
+        let applied = self.metadata.propose(Command::Retire(host).encode(), deadline).await?;
         let why = match Reply::decode(&applied.reply) {
             Reply::Done => return Ok(()),
             Reply::Retired => format!("host {} is the last host: stop it instead", host.0),
             _ => {
-                let group = match self.read_directory(|directory| any_group_on(directory, host)) {
+                let group = match self.read_metadata(|metadata| any_group_on(metadata, host)) {
                     Some(group) => format!("group {}", group.0),
                     None => "a group".to_owned(),
                 };
@@ -124,7 +124,7 @@ impl Host {
     }
 
     pub(super) fn check_group_id(&self, group: GroupId) -> Result<(), GroupError> {
-        if group == DIRECTORY {
+        if group == METADATA_GROUP {
             let why = "the highest group ID is reserved: choose another ID";
             return Err(GroupError::Invalid(why.into()));
         }
@@ -135,10 +135,10 @@ impl Host {
         Ok(())
     }
 
-    /// Waits until all hosts have agreed on the newest commands of the directory.
+    /// Waits until all hosts have agreed on the newest commands of the metadata group.
     pub(super) async fn wait_for_version(&self) -> Result<(), GroupError> {
-        self.refresh_directory().await?;
-        let is_agreed = |_: &View, _: &State| self.directory.versions().agreed.machine >= VERSION;
+        self.refresh_metadata().await?;
+        let is_agreed = |_: &View, _: &State| self.metadata.versions().agreed.machine >= VERSION;
         self.wait_until(self.deadline(), is_agreed).await.map_err(|_| {
             GroupError::Invalid("the hosts have not agreed on their version yet: all hosts must have run at the same time once, so start or remove the missing ones".into())
         })
@@ -151,7 +151,7 @@ impl Host {
         }
         if self.first_unknown_host(hosts).is_some() {
             // That host may have joined a moment ago.
-            self.refresh_directory().await?;
+            self.refresh_metadata().await?;
         }
         let Some(unknown) = self.first_unknown_host(hosts) else { return Ok(()) };
         if self.hosts().removed.contains(&unknown) {
@@ -164,7 +164,7 @@ impl Host {
     }
 
     fn first_unknown_host(&self, hosts: &BTreeSet<NodeId>) -> Option<NodeId> {
-        let known = self.directory.shared.views.members.borrow();
+        let known = self.metadata.shared.views.members.borrow();
         hosts.iter().copied().find(|host| !known.members.contains_key(host))
     }
 
@@ -175,11 +175,11 @@ impl Host {
         hosts: &BTreeSet<NodeId>,
         command: &Command,
     ) -> Result<(), GroupError> {
-        let applied = self.directory.propose(command.encode(), self.deadline()).await?;
+        let applied = self.metadata.propose(command.encode(), self.deadline()).await?;
         match Reply::decode(&applied.reply) {
             Reply::Done => self.wait_for_propagation(applied.position.index).await,
             Reply::Retired => {
-                let host = match self.read_directory(|directory| directory.retired_among(hosts)) {
+                let host = match self.read_metadata(|metadata| metadata.retired_among(hosts)) {
                     Some(host) => format!("host {}", host.0),
                     None => "a host".to_owned(),
                 };
@@ -191,7 +191,7 @@ impl Host {
         }
     }
 
-    /// Waits until the hosts have applied the directory up to `index`, so that the application finds its
+    /// Waits until the hosts have applied the metadata group up to `index`, so that the application finds its
     /// change on whichever host it uses next.
     pub(super) async fn wait_for_propagation(&self, index: Index) -> Result<(), GroupError> {
         let is_applied_here = |view: &View, _: &State| {
@@ -209,12 +209,12 @@ impl Host {
 
 /// Checks that a move that has ended has left `group` on exactly these hosts.
 fn check_move_is_complete(
-    directory: &State,
+    metadata: &State,
     group: GroupId,
     hosts: &BTreeSet<NodeId>,
 ) -> Result<(), GroupError> {
-    let record = directory.group(group).map_err(|reply| refusal(group, reply))?;
-    if record.moving.is_none() && hosts.iter().eq(&hosts_of(directory, group)) {
+    let record = metadata.group(group).map_err(|reply| refusal(group, reply))?;
+    if record.moving.is_none() && hosts.iter().eq(&hosts_of(metadata, group)) {
         return Ok(());
     }
     Err(GroupError::Invalid(format!("a later change of group {} has replaced this move", group.0)))

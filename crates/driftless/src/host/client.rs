@@ -8,7 +8,7 @@ use crate::net::security::Security;
 use crate::typed::background;
 use crate::typed::client::{Client, checked};
 use crate::typed::connection::{CallerTask, Opening, Stream, open};
-use driftless_host::{DIRECTORY, HOST_ID_MAX};
+use driftless_host::{HOST_ID_MAX, METADATA_GROUP};
 use driftless_node::raft::{GroupId, Time};
 use driftless_typed::{
     App, CallError, Caller, CallerCache, ConnectionId, HOST_IDS, InvalidFrame, KnownHosts,
@@ -117,8 +117,8 @@ impl HostClient {
             open_socket,
             state: Mutex::new(PoolState { known_hosts, sockets: HashMap::new() }),
         });
-        // Every host answers for the directory, so this checks the addresses and the cluster's name.
-        let task = connections.start_caller(DIRECTORY, first_caller)?;
+        // Every host answers for the metadata group, so this checks the addresses and the cluster's name.
+        let task = connections.start_caller(METADATA_GROUP, first_caller)?;
         task.fulfil(Wish::Connection, TIMEOUT).await?;
         let runtime = background::runtime().expect("the caller has started the thread");
         runtime.spawn(stay_connected(Arc::downgrade(&connections)));
@@ -130,7 +130,7 @@ impl HostClient {
     pub fn group<A: App>(&self, group: GroupId) -> Client<A> {
         let start_caller = || {
             let caller = self.connections.state.lock().known_hosts.caller(group);
-            let task = if group == DIRECTORY {
+            let task = if group == METADATA_GROUP {
                 CallerTask::start(caller, Box::new(refuse_reserved_group))
             } else {
                 self.connections.start_caller(group, caller)
@@ -180,7 +180,7 @@ impl ConnectionPool {
             match order {
                 SocketOrder::Dial(id, address) => {
                     let connection = Arc::new(Connection::default());
-                    drop(connection.open(self.cluster.0, DIRECTORY));
+                    drop(connection.open(self.cluster.0, METADATA_GROUP));
                     let (opened, opens) = watch::channel(None);
                     let opening = (self.open_socket)(address);
                     let pool = Arc::downgrade(self);
@@ -220,7 +220,7 @@ fn time_since(began: Instant) -> Time {
     Time(began.elapsed().as_micros() as u64)
 }
 
-/// A host welcomes a stream to the directory, but never answers a call on it.
+/// A host welcomes a stream to the metadata group, but never answers a call on it.
 fn refuse_reserved_group(_address: &str) -> Opening {
     let error = io::Error::new(io::ErrorKind::InvalidInput, "the highest group ID is reserved");
     Box::pin(std::future::ready(Err(error)))

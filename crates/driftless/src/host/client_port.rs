@@ -1,17 +1,17 @@
 //! The port of a host for clients. It accepts their streams, looks up the group of each, and lets
 //! [`route_stream`] decide whether the stream is served, redirected or refused.
 
-use super::directory::client_addresses;
 use super::error::GroupError;
 use super::group_service::{ClientStream, GroupServices};
 use super::handle::Host;
 use super::member_handle::MemberHandle;
+use super::metadata::client_addresses;
 use super::pool::WorkQueue;
 use super::streams::Connection;
 use crate::typed::connection::Stream;
 use crate::typed::listener::{OpenPort, accept};
 use crate::typed::service::GREETING_TIMEOUT;
-use driftless_host::DIRECTORY;
+use driftless_host::METADATA_GROUP;
 use driftless_node::Lineage;
 use driftless_node::raft::NodeId;
 use driftless_typed::{
@@ -50,23 +50,23 @@ impl Router {
     pub(super) fn new(host: &Host, queries: Arc<WorkQueue>, mut limits: Limits) -> Arc<Self> {
         // The connections of a group's service are streams. The listener limits the sockets.
         limits.connections_max = STREAMS_MAX;
-        let directory = host.directory.reader().clone();
+        let metadata = host.metadata.reader().clone();
         Arc::new(Self {
             host: host.with_timeout(GroupLookup::WAIT),
             cluster: limits.cluster,
             stream_permits: Arc::new(Semaphore::new(STREAMS_MAX)),
-            services: Arc::new(GroupServices::new(host.id(), directory, queries, limits)),
+            services: Arc::new(GroupServices::new(host.id(), metadata, queries, limits)),
             all_hosts: watch::Sender::default(),
         })
     }
 
-    /// Keeps `all_hosts` current. Most changes of the directory leave it as it is, and then wake no connection.
+    /// Keeps `all_hosts` current. Most changes of the metadata group leave it as it is, and then wake no connection.
     pub(super) async fn follow_hosts(&self) {
         let mut view = self.host.view.clone();
         let mut hosts = self.host.watch_hosts();
         loop {
             let current = self.addresses_of_all_hosts();
-            // A host that still replays its directory would send outdated lists.
+            // A host that still replays its metadata would send outdated lists.
             if view.borrow().progress.is_some() && *self.all_hosts.borrow() != current {
                 self.all_hosts.send_replace(current);
             }
@@ -157,8 +157,8 @@ impl Router {
         if !accepted.cluster_matches {
             return Err(GroupLookup::OtherCluster);
         }
-        if accepted.group == DIRECTORY {
-            return Err(GroupLookup::Directory);
+        if accepted.group == METADATA_GROUP {
+            return Err(GroupLookup::Metadata);
         }
         self.host.member(accepted.group).await.map_err(|error| match error {
             GroupError::Elsewhere(..) | GroupError::NotStarted(..) => {
@@ -170,11 +170,11 @@ impl Router {
     }
 
     fn lineage(&self) -> Lineage {
-        *self.host.directory.shared.views.lineage.borrow()
+        *self.host.metadata.shared.views.lineage.borrow()
     }
 
     fn addresses_of_all_hosts(&self) -> BTreeMap<NodeId, String> {
         let hosts = self.host.hosts().members.into_keys();
-        self.host.read_directory(|directory| client_addresses(directory, hosts))
+        self.host.read_metadata(|metadata| client_addresses(metadata, hosts))
     }
 }

@@ -42,7 +42,7 @@ fn list(hosts: &[NodeId]) -> String {
     hosts.iter().map(|id| id.0.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-/// The error for the reason why the directory has refused to find or change `group`.
+/// The error for the reason why the metadata group has refused to find or change `group`.
 pub(super) fn refusal(group: GroupId, reply: Reply) -> GroupError {
     match reply {
         Reply::Exists => GroupError::Exists(group),

@@ -2,12 +2,12 @@
 //!
 //! A service has a timer and buffers, so it exists only while its group has streams.
 
-use super::directory::{client_addresses, hosts_of};
+use super::metadata::{client_addresses, hosts_of};
 use super::pool::{Work, WorkQueue};
 use super::streams::Substream;
 use crate::handle::Handle;
 use crate::typed::service::{GREETING_TIMEOUT, HostResources, Service};
-use driftless_host::{Directory, host_of};
+use driftless_host::{Metadata, host_of};
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_typed::{App, Limits, Typed, redirection};
 use parking_lot::Mutex;
@@ -24,7 +24,7 @@ use tokio::time::timeout;
 /// one service accepts the streams of a group.
 pub(super) struct GroupServices {
     this_host: NodeId,
-    directory: Directory,
+    metadata: Metadata,
     queries: Arc<WorkQueue>,
     /// The limits of each group.
     limits: Limits,
@@ -60,11 +60,11 @@ impl<A: App> TypedMember for Handle<Typed<A>> {
 impl GroupServices {
     pub(super) fn new(
         this_host: NodeId,
-        directory: Directory,
+        metadata: Metadata,
         queries: Arc<WorkQueue>,
         limits: Limits,
     ) -> Self {
-        Self { this_host, directory, queries, limits, running: Mutex::default() }
+        Self { this_host, metadata, queries, limits, running: Mutex::default() }
     }
 
     /// Passes a stream to the service of `group`, which is started if necessary.
@@ -88,14 +88,14 @@ impl GroupServices {
 
     /// The client addresses of the hosts of `group`.
     pub(super) fn addresses_of(&self, group: GroupId) -> BTreeMap<NodeId, String> {
-        self.directory.read(|directory| client_addresses(directory, hosts_of(directory, group)))
+        self.metadata.read(|metadata| client_addresses(metadata, hosts_of(metadata, group)))
     }
 }
 
 impl HostResources for GroupServices {
     fn client_address(&self, member: NodeId) -> Option<String> {
         let host = host_of(member);
-        self.directory.read(|directory| directory.client_address(host).map(str::to_owned))
+        self.metadata.read(|metadata| metadata.client_address(host).map(str::to_owned))
     }
 
     fn spawn_query(&self, query: Work) {

@@ -1,18 +1,18 @@
 //! The application's interface to a host: its lookups, and its end. The files beside this one have the other methods.
 
 use super::certificates::Certificates;
-use super::directory::{hosts_of, is_placed_on};
 use super::error::{GroupError, refusal};
 use super::groups::GroupKinds;
 use super::inbox::{Call, HostInbox, HostMessage};
 use super::member_handle::MemberHandle;
+use super::metadata::{hosts_of, is_placed_on};
 use super::progress::Operations;
 use super::view::{MemberStart, View};
 use crate::error::NodeFailure;
 use crate::handle::{Handle, TIMEOUT_MAX};
 use crate::metrics::Metrics;
 use crate::typed::background;
-use driftless_host::{Directory, HostRequest, HostResponse, NewGroups, Reply, State};
+use driftless_host::{HostRequest, HostResponse, Metadata, NewGroups, Reply, State};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Members, RequestError};
@@ -65,8 +65,8 @@ use tokio::time::{Instant, timeout_at};
 /// ```
 #[derive(Clone)]
 pub struct Host {
-    /// This host's member of the directory. It has the ID of the host, and ends with the host.
-    pub(super) directory: Handle<Directory>,
+    /// This host's member of the metadata group. It has the ID of the host, and ends with the host.
+    pub(super) metadata: Handle<Metadata>,
     pub(super) view: watch::Receiver<View>,
     pub(super) kinds: Arc<GroupKinds>,
     pub(super) inbox: Arc<HostInbox>,
@@ -110,27 +110,27 @@ impl Host {
     /// All groups, each with the hosts that have a member of it. During a move, these are the old and the
     /// new hosts.
     pub async fn groups(&self) -> Result<BTreeMap<GroupId, Vec<NodeId>>, GroupError> {
-        self.refresh_directory().await?;
-        Ok(self.read_directory(|directory| {
-            directory.groups().map(|(group, _)| (group, hosts_of(directory, group))).collect()
+        self.refresh_metadata().await?;
+        Ok(self.read_metadata(|metadata| {
+            metadata.groups().map(|(group, _)| (group, hosts_of(metadata, group))).collect()
         }))
     }
 
     /// The hosts. A new host is a learner until it has caught up with the others.
     pub fn hosts(&self) -> Members {
-        self.directory.members()
+        self.metadata.members()
     }
 
     /// The ID of the member of `group` on `host`, or else the ID that a new member there must get. The methods of a
     /// [`Handle`] take these IDs.
     pub async fn member_id(&self, group: GroupId, host: NodeId) -> Result<NodeId, GroupError> {
-        self.refresh_directory().await?;
+        self.refresh_metadata().await?;
         if !self.hosts().members.contains_key(&host) {
             return Err(GroupError::Invalid(format!("there is no host {}", host.0)));
         }
-        let record = self.read_directory(|directory| directory.group(group).cloned());
+        let record = self.read_metadata(|metadata| metadata.group(group).cloned());
         let mut record = record.map_err(|reply| refusal(group, reply))?;
-        // A removal reaches the directory a moment after its call has returned.
+        // A removal reaches the metadata group a moment after its call has returned.
         if let Some(MemberStart::Started(member)) = self.view.borrow().members.get(&group) {
             record.removed.extend(member.any().members().removed);
         }
@@ -143,7 +143,7 @@ impl Host {
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
         Self {
-            directory: self.directory.with_timeout(timeout),
+            metadata: self.metadata.with_timeout(timeout),
             timeout: Some(timeout.min(TIMEOUT_MAX)),
             ..self.clone()
         }
@@ -152,7 +152,7 @@ impl Host {
     /// The metrics of the disk and the connections, which the groups share. Those of commands, elections
     /// and snapshots are in the [metrics](Handle::metrics) of each group.
     pub fn metrics(&self) -> Metrics {
-        self.directory.metrics()
+        self.metadata.metrics()
     }
 
     /// The address on which the host listens for other hosts.
@@ -167,21 +167,21 @@ impl Host {
 
     /// Waits until the host has stopped. Returns an error if it stopped unexpectedly.
     pub async fn wait(&self) -> Result<(), NodeFailure> {
-        self.directory.ended().await
+        self.metadata.ended().await
     }
 
     /// Stops the host with all of its members, and waits until its files and ports are free.
     pub async fn stop(self) {
-        self.directory.stop().await;
+        self.metadata.stop().await;
     }
 
     /// The hosts, with every later change.
     pub(crate) fn watch_hosts(&self) -> watch::Receiver<Members> {
-        self.directory.watch_members()
+        self.metadata.watch_members()
     }
 
     pub(super) fn id(&self) -> NodeId {
-        self.directory.shared.views.status.borrow().node_id
+        self.metadata.shared.views.status.borrow().node_id
     }
 
     /// Sends a request to this or another host, at once.
@@ -202,24 +202,24 @@ impl Host {
 
     /// The deadline of a step that begins now.
     pub(super) fn deadline(&self) -> Instant {
-        self.directory.deadline()
+        self.metadata.deadline()
     }
 
-    /// Reads this host's copy of the directory.
-    pub(super) fn read_directory<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        self.directory.reader().read(read)
+    /// Reads this host's copy of the metadata.
+    pub(super) fn read_metadata<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        self.metadata.reader().read(read)
     }
 
     /// Waits until that copy has every change that was acknowledged before this call.
-    pub(super) async fn refresh_directory(&self) -> Result<(), RequestError> {
-        self.directory.read_barrier(self.deadline()).await
+    pub(super) async fn refresh_metadata(&self) -> Result<(), RequestError> {
+        self.metadata.read_barrier(self.deadline()).await
     }
 
     /// This host's member of `group`. Waits while the host or the member starts.
     pub(super) async fn member(&self, group: GroupId) -> Result<Arc<MemberHandle>, GroupError> {
         let this_host = self.id();
-        let is_not_starting = |view: &View, directory: &State| {
-            view.members.contains_key(&group) || !is_placed_on(directory, group, this_host)
+        let is_not_starting = |view: &View, metadata: &State| {
+            view.members.contains_key(&group) || !is_placed_on(metadata, group, this_host)
         };
         let mut has_refreshed = false;
         loop {
@@ -231,16 +231,15 @@ impl Host {
                 }
                 None => {}
             }
-            let hosts = self.read_directory(|directory| {
-                directory.group(group).map(|_| hosts_of(directory, group))
-            });
+            let hosts = self
+                .read_metadata(|metadata| metadata.group(group).map(|_| hosts_of(metadata, group)));
             match hosts {
-                // The directory has placed a member here since the wait, so wait for its start.
+                // The metadata group has placed a member here since the wait, so wait for its start.
                 Ok(hosts) if hosts.contains(&this_host) => {}
                 Ok(hosts) => return Err(GroupError::Elsewhere(group, hosts)),
                 // Another host may have created the group while this host was cut off.
                 Err(Reply::Unknown) if !has_refreshed => {
-                    self.refresh_directory().await?;
+                    self.refresh_metadata().await?;
                     has_refreshed = true;
                 }
                 Err(reply) => return Err(refusal(group, reply)),
@@ -248,12 +247,12 @@ impl Host {
         }
     }
 
-    /// Waits until the host serves. Before that, its directory may still be loading.
+    /// Waits until the host serves. Before that, its metadata may still be loading.
     pub(super) async fn wait_until_serving(&self, deadline: Instant) -> Result<(), RequestError> {
         self.wait_until(deadline, |_, _| true).await
     }
 
-    /// Waits until the host serves and `condition` holds. Each change of the directory also changes the
+    /// Waits until the host serves and `condition` holds. Each change of the metadata group also changes the
     /// progress in the view, so it is enough to watch the view.
     pub(super) async fn wait_until(
         &self,
@@ -261,7 +260,7 @@ impl Host {
         condition: impl Fn(&View, &State) -> bool + Send + Sync,
     ) -> Result<(), RequestError> {
         let holds = |view: &View| {
-            view.progress.is_some() && self.read_directory(|directory| condition(view, directory))
+            view.progress.is_some() && self.read_metadata(|metadata| condition(view, metadata))
         };
         let mut view = self.view.clone();
         // The last view of a stopped host is still readable, but must not be used.
@@ -285,7 +284,7 @@ impl Host {
     }
 
     fn timeout_error(&self) -> RequestError {
-        let has_leader = self.directory.status().leader.is_some();
+        let has_leader = self.metadata.status().leader.is_some();
         let is_serving = self.view.borrow().progress.is_some();
         if has_leader || is_serving { RequestError::TimedOut } else { RequestError::NoLeader }
     }

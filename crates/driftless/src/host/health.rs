@@ -50,7 +50,7 @@ impl Host {
         text.gauge(
             "driftless_low_space",
             "1 while the disk is nearly full.",
-            u8::from(self.directory.status().low_space),
+            u8::from(self.metadata.status().low_space),
         );
         if let Some(seconds) = self.certificates.expire_at() {
             text.gauge(
@@ -94,7 +94,7 @@ impl Host {
         for (host, response) in asked {
             responses.push((host, response.await?));
         }
-        survey.add_round(self.read_directory(State::clone), responses);
+        survey.add_round(self.read_metadata(State::clone), responses);
         Ok(())
     }
 }

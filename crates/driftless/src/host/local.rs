@@ -15,7 +15,7 @@ use crate::local::LocalCluster;
 use crate::running::on_new_thread;
 use crate::typed::connection::{Opened, Opening};
 use crate::typed::options::ClientPort;
-use driftless_host::{DIRECTORY, Directory, Files, HOST_ID_MAX, LogPort};
+use driftless_host::{Files, HOST_ID_MAX, LogPort, METADATA_GROUP, Metadata};
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Log, OpenError, Options};
 use driftless_node::raft::{Membership, NodeId};
@@ -75,7 +75,7 @@ impl LocalHosts {
         let disk = self.disks.entry(id).or_default().clone();
         let storage = open(disk, id, if is_joining { Membership::default() } else { initial })
             .map_err(|error| StartError::System(io::Error::other(error)))?;
-        let mut options = LocalCluster::<Directory>::options(id);
+        let mut options = LocalCluster::<Metadata>::options(id);
         options.addresses = self.disks.keys().map(|id| (*id, format!("local-{}", id.0))).collect();
         let limits = groups
             .port
@@ -161,7 +161,7 @@ impl LocalHosts {
 impl Drop for LocalHosts {
     fn drop(&mut self) {
         for host in self.running.values() {
-            host.directory.shared.inbox.send(ApplicationMessage::Stop);
+            host.metadata.shared.inbox.send(ApplicationMessage::Stop);
         }
     }
 }
@@ -181,7 +181,7 @@ fn open(disk: MemoryDisk, id: NodeId, initial: Membership) -> Result<HostStorage
         Log::create(
             files.for_log(),
             &Identity::new(CLUSTER.0, id, id.0),
-            &[(DIRECTORY, initial)],
+            &[(METADATA_GROUP, initial)],
             options,
         )?
     };

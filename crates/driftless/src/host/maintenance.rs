@@ -20,7 +20,7 @@ impl Host {
     /// waits until the [timeout](Self::with_timeout), so set that below the timeout of a readiness probe.
     pub async fn ready(&self) -> Result<(), NotReady> {
         let deadline = self.deadline();
-        self.directory.ready().await?;
+        self.metadata.ready().await?;
         if self.hosts().members.get(&self.id()).is_none_or(|own| own.kind != MemberKind::Voter) {
             return Err(NotReady("the host is joining, and does not vote yet".into()));
         }
@@ -75,8 +75,8 @@ impl Host {
             transfers.push((group, async move { hand_over(member.any(), host.deadline()).await }));
         }
         let errors = for_each_group(transfers).await?;
-        // No command of a group waits for the directory.
-        self.directory.hand_over(self.deadline()).await;
+        // No command of a group waits for the metadata group.
+        self.metadata.hand_over(self.deadline()).await;
         if errors.is_empty() {
             return Ok(());
         }

@@ -9,7 +9,7 @@ use crate::consensus::views::views;
 use crate::error::NodeFailure;
 use crate::inbox::answers::Answers;
 use crate::metrics::Counters;
-use driftless_host::DIRECTORY;
+use driftless_host::METADATA_GROUP;
 use driftless_node::Node;
 use driftless_node::raft::GroupId;
 use std::any::Any;
@@ -40,8 +40,8 @@ impl RunningMember {
     ) -> (Self, HandleParts) {
         let (publishers, views) = views(node);
         let mut front = Front::new(inbox.sender(), counters.clone(), publishers);
-        // Log messages name the group, but the ID of the directory would mean nothing to an operator.
-        if group != DIRECTORY {
+        // Log messages name the group, but the ID of the metadata group would mean nothing to an operator.
+        if group != METADATA_GROUP {
             front.group = Some(group);
         }
         let (end_sender, ended) = watch::channel(None);
@@ -49,10 +49,10 @@ impl RunningMember {
         (Self { front, inbox, end_sender: Some(end_sender) }, parts)
     }
 
-    /// Leaves it to the caller to report the end of the directory's member. That is the end of the host,
+    /// Leaves it to the caller to report the end of the metadata group's member. That is the end of the host,
     /// so it must wait until all threads have ended.
     pub(super) fn take_end_sender(&mut self) -> EndSender {
-        assert!(self.front.group.is_none(), "only the directory's member ends with the host");
+        assert!(self.front.group.is_none(), "only the metadata group's member ends with the host");
         self.end_sender.take().expect("it is taken once")
     }
 

@@ -1,7 +1,7 @@
 //! A host of many groups: its threads and sockets. Its decisions are made in `driftless-host`, and those
 //! about the streams of clients in `driftless-typed`.
 //!
-//! The **directory** is a Raft group with a member on every host. Its state says which hosts have a member
+//! The **metadata group** is a Raft group with a member on every host. Its state says which hosts have a member
 //! of each other group, and every host starts and erases its members accordingly.
 //!
 //! `ARCHITECTURE.md` lists the threads.
@@ -29,7 +29,6 @@ mod changes;
 mod client;
 mod client_port;
 mod consensus;
-mod directory;
 mod error;
 mod group_service;
 mod groups;
@@ -41,6 +40,7 @@ mod log_thread;
 mod maintenance;
 mod member;
 mod member_handle;
+mod metadata;
 mod placement;
 mod pool;
 mod progress;

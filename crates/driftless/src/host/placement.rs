@@ -60,15 +60,15 @@ impl Host {
     /// The call moves all groups that can move, and then fails with those that remain. If it is interrupted,
     /// repeat it. The host accepts new groups until it is [removed](Self::remove_host).
     pub async fn drain(&self, host: NodeId) -> Result<(), GroupError> {
-        self.refresh_directory().await?;
+        self.refresh_metadata().await?;
         self.check_hosts(&[host].into()).await?;
         let operation = self.operations.begin_drain(host);
         let survey = self.survey().await?;
         let plan = survey.plan_drain(host);
         let mut reasons = self.execute_plan(&operation, &plan, GROUPS_AT_ONCE, survey).await?;
         reasons.extend(plan.left_alone);
-        let remaining: BTreeMap<GroupId, String> = self.read_directory(|directory| {
-            let groups = directory.groups().filter(|(_, record)| record.on(host).is_some());
+        let remaining: BTreeMap<GroupId, String> = self.read_metadata(|metadata| {
+            let groups = metadata.groups().filter(|(_, record)| record.on(host).is_some());
             let meanwhile = || "it was placed there meanwhile".to_owned();
             groups
                 .map(|(group, _)| (group, reasons.remove(&group).unwrap_or_else(meanwhile)))
@@ -113,7 +113,7 @@ impl Host {
     /// Returns the plan that it has executed, or fails with the groups that are still smaller. A repeated call continues.
     pub async fn grow_groups(&self, voters: usize) -> Result<MovePlan, GroupError> {
         self.check_no_drain()?;
-        self.refresh_directory().await?;
+        self.refresh_metadata().await?;
         let survey = self.survey().await?;
         let (plan, survey) = tasks::blocking(move || (survey.plan_growth(voters), survey)).await?;
         let operation = self.operations.begin("growing the groups".into());
@@ -130,7 +130,7 @@ impl Host {
 
     async fn survey_for_rebalance(&self) -> Result<(MovePlan, Survey), GroupError> {
         self.check_no_drain()?;
-        self.refresh_directory().await?;
+        self.refresh_metadata().await?;
         let survey = self.survey().await?;
         Ok(tasks::blocking(|| (survey.plan_rebalance(), survey)).await?)
     }
@@ -152,7 +152,7 @@ impl Host {
         survey: Survey,
     ) -> Result<BTreeMap<GroupId, String>, GroupError> {
         log::info!("{} moves {} groups", operation.name(), plan.moves.len());
-        let clock = self.directory.shared.clock;
+        let clock = self.metadata.shared.clock;
         let runtime = tasks::runtime()?;
         let mut moves = Moves::new(plan, at_once, &survey, clock.now());
         let mut running = JoinSet::new();
@@ -193,12 +193,12 @@ impl Host {
     }
 
     async fn try_to_create(&self, group: GroupId, voters: usize) -> Result<(), GroupError> {
-        match self.read_directory(|directory| directory.group(group).map(drop)) {
+        match self.read_metadata(|metadata| metadata.group(group).map(drop)) {
             Err(Reply::Unknown) => {}
             known => return known.map_err(|reply| refusal(group, reply)),
         }
         let command = Command::Create(group, self.choose_hosts(group, voters).await?);
-        let applied = self.directory.propose(command.encode(), self.deadline()).await?;
+        let applied = self.metadata.propose(command.encode(), self.deadline()).await?;
         match Reply::decode(&applied.reply) {
             // Another caller may have been faster, with other hosts.
             Reply::Done | Reply::Exists => self.wait_for_propagation(applied.position.index).await,
@@ -215,7 +215,7 @@ impl Host {
         let mut shared = self.placer.lock().await;
         let hosts = self.hosts().members.into_keys();
         let connected: Vec<NodeId> =
-            hosts.filter(|host| self.directory.reached_for(*host).is_some()).collect();
+            hosts.filter(|host| self.metadata.reached_for(*host).is_some()).collect();
         let placer = match &mut *shared {
             Some(placer)
                 if Instant::now() < placer.valid_until && placer.connected == connected =>

@@ -10,7 +10,7 @@ use crate::storage::disk::RealDisk;
 use crate::storage::whole_file;
 use crc32c::crc32c;
 use driftless_host::{
-    DIRECTORY, Files, GroupDisk, RecoveryPlan, Reply, Salvage, State, name_hosts, summarise,
+    Files, GroupDisk, METADATA_GROUP, RecoveryPlan, Reply, Salvage, State, name_hosts, summarise,
 };
 use driftless_node::log::{Log, OpenError, Opened, Options};
 use driftless_node::raft::GroupId;
@@ -77,7 +77,7 @@ impl Host {
     }
 
     async fn plan_recovery(&self, only: Option<GroupId>) -> Result<Plans, AdminError> {
-        if self.refresh_directory().await.is_err() {
+        if self.refresh_metadata().await.is_err() {
             return Err(Unavailable("this host reaches no majority of the hosts. If that majority is lost for good, use `driftless app recover-hosts`".into()));
         }
         self.wait_for_version().await?;
@@ -85,15 +85,15 @@ impl Host {
     }
 
     async fn recover_group(self, group: GroupId, plan: RecoveryPlan) -> Result<(), GroupError> {
-        let applied = self.directory.propose(plan.command.encode(), self.deadline()).await?;
+        let applied = self.metadata.propose(plan.command.encode(), self.deadline()).await?;
         if Reply::decode(&applied.reply) != Reply::Done {
             return Err(GroupError::Incomplete(
                 "it has changed meanwhile: repeat the command".into(),
             ));
         }
         log::warn!("an operator has recovered group {}: it {}", group.0, plan.survivor);
-        let serves = |_: &View, directory: &State| {
-            !directory.group(group).is_ok_and(|record| record.recoveries.survivor.is_some())
+        let serves = |_: &View, metadata: &State| {
+            !metadata.group(group).is_ok_and(|record| record.recoveries.survivor.is_some())
         };
         self.wait_until(Instant::now() + SURVIVOR_TIMEOUT, serves).await.map_err(|_| {
             GroupError::Incomplete(
@@ -169,7 +169,7 @@ pub fn recover_hosts(directories: &[PathBuf], file: &Path) -> Result<String, Adm
             }
         }
     }
-    if salvage.of_directory.may_lose_commands() {
+    if salvage.of_metadata.may_lose_commands() {
         text += "Groups that were created last may be missing, and groups that were deleted last may return.\n";
         text += "These hosts may also have missed a `recover-groups`. This report holds only for groups that were not recovered without them.\n";
     }
@@ -195,7 +195,9 @@ fn open_stopped_host(directory: &Path) -> Result<(Files, Opened<GroupDisk>), Str
         Ok((Log::open(files.for_log(), None, options)?, files))
     };
     match open() {
-        Ok((opened, files)) if opened.groups.last().is_some_and(|last| last.group == DIRECTORY) => {
+        Ok((opened, files))
+            if opened.groups.last().is_some_and(|last| last.group == METADATA_GROUP) =>
+        {
             Ok((files, opened))
         }
         Ok(_) | Err(OpenError::NotFound) => Err(no_host()),

@@ -13,7 +13,7 @@ impl Host {
     pub(super) fn table_of_groups(&self, survey: &Survey) -> String {
         let problems = survey.health(self.id()).problems;
         let mut table = "GROUP     HOSTS         LEADER  STATE\n".to_owned();
-        for (group, record) in survey.directory().groups() {
+        for (group, record) in survey.metadata().groups() {
             let hosts: Vec<String> = record.hosts().iter().map(|host| host.0.to_string()).collect();
             let leader = survey
                 .leading_host(group)
@@ -25,13 +25,13 @@ impl Host {
     }
 
     pub(super) fn table_of_hosts(&self, survey: &Survey) -> String {
-        let members = self.read_directory(count_members);
+        let members = self.read_metadata(count_members);
         let mut table = "HOST    MEMBERS  STATE          ADDRESS\n".to_owned();
         let mut hint = "";
         for (id, host) in self.hosts().members {
             let contact =
-                self.directory.shared.counters.known_contact(id).map(|contact| contact.read());
-            let state = match self.directory.reached_for(id) {
+                self.metadata.shared.counters.known_contact(id).map(|contact| contact.read());
+            let state = match self.metadata.reached_for(id) {
                 _ if id == self.id() => "this host",
                 Some(_) => "connected",
                 None if contact.is_some_and(|contact| contact.is_in_other_cluster) => {
@@ -64,9 +64,9 @@ impl Host {
     }
 }
 
-fn count_members(directory: &State) -> BTreeMap<NodeId, usize> {
+fn count_members(metadata: &State) -> BTreeMap<NodeId, usize> {
     let mut counts = BTreeMap::new();
-    for host in directory.groups().flat_map(|(_, record)| record.hosts()) {
+    for host in metadata.groups().flat_map(|(_, record)| record.hosts()) {
         *counts.entry(host).or_default() += 1;
     }
     counts

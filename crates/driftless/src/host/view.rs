@@ -8,11 +8,11 @@ use std::sync::Arc;
 
 /// The state of a host, as of the last turn of its consensus thread.
 ///
-/// Invariant: the directory's member is not in `members`, so no application gets its handle.
+/// Invariant: the metadata group's member is not in `members`, so no application gets its handle.
 #[derive(Default)]
 pub(super) struct View {
     /// `None` until the host serves, or has resumed its members without a majority.
-    pub(super) progress: Option<DirectoryProgress>,
+    pub(super) progress: Option<MetadataProgress>,
     /// A member stays here until it is erased, even if it has stopped: its handle then reports why.
     pub(super) members: BTreeMap<GroupId, MemberStart>,
     /// With these, the counters of the host never decrease.
@@ -29,9 +29,9 @@ impl View {
     }
 }
 
-/// The last entry of the directory for which hosts have begun to start and erase their members.
+/// The last entry of the metadata group for which hosts have begun to start and erase their members.
 #[derive(Clone, Copy)]
-pub(super) struct DirectoryProgress {
+pub(super) struct MetadataProgress {
     pub(super) this_host: Index,
     /// The lowest such index of all connected hosts.
     pub(super) all_hosts: Index,

@@ -1,7 +1,7 @@
 //! The file of a backup (`docs/contributors/log-format.md`). It is written in one pass, and is valid only with its
 //! last record.
 
-use crate::directory::DIRECTORY;
+use crate::metadata::METADATA_GROUP;
 use crate::summary::name_groups;
 use crate::wire::{put_ids, read_ids};
 use bytes::{BufMut, Bytes, BytesMut};
@@ -220,7 +220,7 @@ impl Record {
                     is_lost: reader.bool("whether it is lost")?,
                 };
                 let could_overflow = head.base.term.0.max(head.base.index.0) > u64::MAX / 2;
-                if group == DIRECTORY || head.hosts.is_empty() || could_overflow {
+                if group == METADATA_GROUP || head.hosts.is_empty() || could_overflow {
                     return Err(DecodeError::Invalid { what: "a group", value: group.0 });
                 }
                 Ok(Self::Group(group, head))

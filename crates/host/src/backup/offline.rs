@@ -2,8 +2,8 @@
 //! the file gets the snapshot of each group's best log, and all entries after that snapshot.
 
 use super::file::{Encoder, GroupHead, Record};
-use crate::directory::{Command, Placement, Slot, State, host_of};
 use crate::files::{Files, GroupDisk};
+use crate::metadata::{Command, Placement, Slot, State, host_of};
 use crate::report::{Integrity, LogFacts};
 use crate::survivor::{Risk, Survivor};
 use bytes::Bytes;
@@ -19,9 +19,9 @@ const RECORD_BYTES: usize = 1 << 20;
 /// The surviving data of a cluster, and the log that is chosen for each group.
 pub struct Salvage {
     hosts: BTreeMap<NodeId, StoppedHost>,
-    directory: State,
-    /// The choice for the directory. If it may lose commands, the newest groups may be missing.
-    pub of_directory: Survivor,
+    metadata: State,
+    /// The choice for the metadata group. If it may lose commands, the newest groups may be missing.
+    pub of_metadata: Survivor,
     chosen: BTreeMap<GroupId, Chosen>,
 }
 
@@ -48,35 +48,32 @@ impl Salvage {
         let members = hosts.iter().filter_map(|(&id, host)| {
             Some((
                 id,
-                (
-                    Slot::DIRECTORY,
-                    host.facts(Slot::DIRECTORY, id, host.opened.identity.replacement)?,
-                ),
+                (Slot::METADATA, host.facts(Slot::METADATA, id, host.opened.identity.replacement)?),
             ))
         });
-        let Some(of_directory) = choose(members.collect()) else {
+        let Some(of_metadata) = choose(members.collect()) else {
             return Err(io::Error::other(
                 "none of these hosts has a usable list of the groups: add another data directory, or restore a backup",
             ));
         };
-        let directory =
-            hosts[&of_directory.survivor.member].replay_directory(of_directory.log.last().index)?;
+        let metadata =
+            hosts[&of_metadata.survivor.member].replay_metadata(of_metadata.log.last().index)?;
 
         let choose_among = |placements: &[Placement]| {
             let members = placements.iter().filter_map(|&placement| {
                 let Placement { member, slot, .. } = placement;
                 let host = hosts.get(&host_of(member))?;
-                // The surviving directory may end before the registration of a new disk.
-                let is_other_disk = directory
+                // The surviving metadata may end before the registration of a new disk.
+                let is_other_disk = metadata
                     .registration(host_of(member))
                     .is_some_and(|known| known.incarnation != host.opened.identity.incarnation);
-                let has_lost_disk = is_other_disk || directory.has_lost_disk(placement);
+                let has_lost_disk = is_other_disk || metadata.has_lost_disk(placement);
                 Some((member, (slot, host.facts(slot, member, has_lost_disk)?)))
             });
             choose(members.collect())
         };
         let mut chosen = BTreeMap::new();
-        for (group, record) in directory.groups() {
+        for (group, record) in metadata.groups() {
             if let Some(current) = choose_among(&record.placed) {
                 chosen.insert(group, current);
             } else if let Some(mut old) = choose_among(&record.recoveries.set_aside) {
@@ -85,12 +82,12 @@ impl Salvage {
                 chosen.insert(group, old);
             }
         }
-        Ok(Self { hosts, directory, of_directory: of_directory.survivor, chosen })
+        Ok(Self { hosts, metadata, of_metadata: of_metadata.survivor, chosen })
     }
 
     /// All groups, each with its survivor. A group without one has no data in the backup.
     pub fn groups(&self) -> impl Iterator<Item = (GroupId, Option<&Survivor>)> {
-        self.directory
+        self.metadata
             .groups()
             .map(|(group, _)| (group, self.chosen.get(&group).map(|chosen| &chosen.survivor)))
     }
@@ -102,7 +99,7 @@ impl Salvage {
             encoder.add(&record);
             out.write_all(&encoder.take())
         };
-        for (group, record) in self.directory.groups() {
+        for (group, record) in self.metadata.groups() {
             let Some(Chosen { survivor, slot, log }) = self.chosen.get(&group) else {
                 write(Record::Group(
                     group,
@@ -132,7 +129,7 @@ impl Salvage {
                 write(Record::Entries(entries))
             })?;
         }
-        write(Record::End(id, self.directory.deleted().clone()))
+        write(Record::End(id, self.metadata.deleted().clone()))
     }
 }
 
@@ -248,8 +245,8 @@ impl StoppedHost {
         Ok(())
     }
 
-    fn replay_directory(&self, last: Index) -> io::Result<State> {
-        let stored = self.member(Slot::DIRECTORY).expect("its log was chosen");
+    fn replay_metadata(&self, last: Index) -> io::Result<State> {
+        let stored = self.member(Slot::METADATA).expect("its log was chosen");
         let mut state = State::default();
         if let Some(mut snapshot) = self.open_snapshot(stored)? {
             read_sidecar(&mut snapshot)?;

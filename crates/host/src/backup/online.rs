@@ -6,7 +6,7 @@ mod tests;
 
 use super::file::{Encoder, GroupHead, Record};
 use crate::calls::{HostRequest, HostResponse};
-use crate::directory::State;
+use crate::metadata::State;
 use crate::summary::name_hosts;
 use driftless_node::SnapshotChunk;
 use driftless_node::raft::{GroupId, NodeId, Position, Time};
@@ -83,12 +83,12 @@ struct ChunkId {
 }
 
 impl Backup {
-    /// A backup of the groups in `directory`, which must be current. `id` is a random number. The groups in `without` are
+    /// A backup of the groups in `metadata`, which must be current. `id` is a random number. The groups in `without` are
     /// recorded as lost, so that the application does not create them again with an empty state.
-    pub fn new(directory: &State, this_host: NodeId, id: u64, without: &BTreeSet<GroupId>) -> Self {
+    pub fn new(metadata: &State, this_host: NodeId, id: u64, without: &BTreeSet<GroupId>) -> Self {
         let mut encoder = Encoder::new();
         let mut waiting = VecDeque::new();
-        for (group, record) in directory.groups() {
+        for (group, record) in metadata.groups() {
             if without.contains(&group) {
                 let head =
                     GroupHead { hosts: record.future_hosts(), base: Position::ZERO, is_lost: true };
@@ -110,19 +110,19 @@ impl Backup {
     }
 
     /// Writes the chunks whose turn it is, and returns the next requests. Fails if no host can supply a group.
-    pub fn advance(&mut self, directory: &State, now: Time) -> Result<Vec<BackupRequest>, String> {
+    pub fn advance(&mut self, metadata: &State, now: Time) -> Result<Vec<BackupRequest>, String> {
         assert!(!self.is_complete, "the file has its last record");
         let mut requests = Vec::new();
-        self.open.retain(|transfer| directory.group(transfer.group).is_ok());
+        self.open.retain(|transfer| metadata.group(transfer.group).is_ok());
         while let Some(first) = self.open.front_mut()
-            && first.write(directory, now, &mut self.encoder, &mut requests)
+            && first.write(metadata, now, &mut self.encoder, &mut requests)
         {
             self.open.pop_front();
         }
         while self.open.len() < OPEN_MAX
             && let Some(group) = self.waiting.pop_front()
         {
-            if directory.group(group).is_ok() {
+            if metadata.group(group).is_ok() {
                 self.open.push_back(Transfer {
                     group,
                     host: self.this_host,
@@ -137,11 +137,11 @@ impl Backup {
             }
         }
         for transfer in self.open.iter_mut().filter(|transfer| transfer.chunk.is_none()) {
-            let record = directory.group(transfer.group).expect("deleted groups were dropped");
+            let record = metadata.group(transfer.group).expect("deleted groups were dropped");
             requests.extend(transfer.ask_next(&record.hosts(), &mut self.silent, now)?);
         }
         if self.open.is_empty() {
-            self.encoder.add(&Record::End(self.id, directory.deleted().clone()));
+            self.encoder.add(&Record::End(self.id, metadata.deleted().clone()));
             self.is_complete = true;
         }
         Ok(requests)
@@ -265,14 +265,14 @@ impl Transfer {
     /// Writes the chunk that has arrived, and asks for the next. Returns whether the group is complete.
     fn write(
         &mut self,
-        directory: &State,
+        metadata: &State,
         now: Time,
         encoder: &mut Encoder,
         requests: &mut Vec<BackupRequest>,
     ) -> bool {
         let Some(chunk) = self.chunk.take() else { return false };
         if chunk.offset == 0 {
-            let record = directory.group(self.group).expect("deleted groups were dropped");
+            let record = metadata.group(self.group).expect("deleted groups were dropped");
             let head = GroupHead {
                 hosts: record.voting_hosts(&chunk.meta.membership),
                 base: chunk.meta.last,

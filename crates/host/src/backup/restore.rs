@@ -1,11 +1,11 @@
 //! Creates the data directory of one host of a new cluster from a backup.
 //!
-//! Each host derives the same directory of groups and the same logs from the file, so the hosts exchange no data.
+//! Each host derives the same metadata group and the same logs from the file, so the hosts exchange no data.
 
 use super::file::{BackupFile, Record as FileRecord, StoredGroup};
-use crate::directory::{ANY_EXPORT, Command, DIRECTORY, Slot, State, VERSION};
 use crate::files::{Files, GroupDisk};
 use crate::log::first_record;
+use crate::metadata::{ANY_EXPORT, Command, METADATA_GROUP, Slot, State, VERSION};
 use crate::spread::Spread;
 use bytes::Bytes;
 use driftless_node::codec::{Entry, Version, Versions};
@@ -32,10 +32,10 @@ pub fn restore(
     hosts: &BTreeMap<NodeId, String>,
     options: Options,
 ) -> io::Result<()> {
-    let directory = place_groups(backup, hosts);
+    let metadata = place_groups(backup, hosts);
     let agreed = Versions { protocol: Version::NEWEST, machine: VERSION };
-    let first = continued_state(DIRECTORY, hosts, backup.id, Position::ZERO, agreed);
-    let groups = [(DIRECTORY, first.meta.membership.clone())];
+    let first = continued_state(METADATA_GROUP, hosts, backup.id, Position::ZERO, agreed);
+    let groups = [(METADATA_GROUP, first.meta.membership.clone())];
     let mut log =
         Log::create(files.for_log(), identity, &groups, options).map_err(io::Error::other)?.log;
     log.know_cluster(first.cluster.clone())?;
@@ -43,12 +43,12 @@ pub fn restore(
     let mut writer =
         Writer { log, files, maker: identity.incarnation, batch: Vec::new(), batch_bytes: 0 };
     writer.save_snapshot(
-        Slot::DIRECTORY,
-        DIRECTORY,
+        Slot::METADATA,
+        METADATA_GROUP,
         first,
-        &mut Cursor::new(directory.encode()),
+        &mut Cursor::new(metadata.encode()),
     )?;
-    for (group, record) in directory.groups() {
+    for (group, record) in metadata.groups() {
         if let Some(placement) = record.on(identity.node_id)
             && !backup.groups[&group].head.is_lost
         {
@@ -69,16 +69,16 @@ fn place_groups(backup: &BackupFile, hosts: &BTreeMap<NodeId, String>) -> State 
     let members = backup.groups.values().flat_map(|group| &group.head.hosts);
     // No host knows the zones of the others yet.
     let mut spread = Spread::new(hosts.keys().map(|host| (*host, Zone(0))), members.copied());
-    let mut directory = State::with_deleted(backup.deleted.clone());
+    let mut metadata = State::with_deleted(backup.deleted.clone());
     for (&group, stored) in &backup.groups {
         // Without its record, the application would create a lost group again, with an empty state.
         let checksum = if stored.head.is_lost { ANY_EXPORT } else { backup.id };
         let before = &stored.head.hosts;
         let import =
             Command::Import(group, spread.choose(before.clone(), before.len(), |_| true), checksum);
-        directory.apply(import).expect("the group is new, and has hosts");
+        metadata.apply(import).expect("the group is new, and has hosts");
     }
-    directory
+    metadata
 }
 
 struct Writer<'a> {

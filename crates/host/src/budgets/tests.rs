@@ -1,7 +1,7 @@
 //! The shares of memory and of disk space.
 
 use super::{KEPT_BYTES_MAX, MemoryBudget, SpaceBudget};
-use crate::directory::Slot;
+use crate::metadata::Slot;
 use driftless_node::Memory;
 use driftless_node::log::Room;
 

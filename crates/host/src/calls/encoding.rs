@@ -206,7 +206,7 @@ fn read_report(reader: &mut Reader) -> Result<MemberReport, DecodeError> {
     Ok(MemberReport { group, id, state: MemberState::Running(running) })
 }
 
-/// No list is empty: even a new host has the directory's member.
+/// No list is empty: even a new host has the metadata group's member.
 fn read_list<T>(
     reader: &mut Reader,
     read: impl Fn(&mut Reader) -> Result<T, DecodeError>,

@@ -1,7 +1,7 @@
 //! The limits on reads for other hosts.
 
 use super::{CatchUp, Read, ReadJob, Source};
-use crate::directory::Slot;
+use crate::metadata::Slot;
 use driftless_node::LogJob;
 use driftless_node::raft::{Index, NodeId};
 

@@ -9,7 +9,7 @@ const LINK: LinkId = LinkId(1);
 const PEER: NodeId = NodeId(2);
 const SERVING: HostHeartbeat = HostHeartbeat {
     is_serving: true,
-    directory_index: Index(5),
+    metadata_index: Index(5),
     received_bytes: 0,
     answers_requests: true,
 };
@@ -68,12 +68,12 @@ fn heartbeats_acknowledge_received_bytes() {
 }
 
 #[test]
-fn only_serving_hosts_hold_back_the_directory_index() {
+fn only_serving_hosts_hold_back_the_metadata_index() {
     let mut connections = after_handshake(Direction::Dialled);
     connections.announce_serving(Index(9), &mut Vec::new());
-    assert_eq!(connections.directory_index_of_all(), Index(9));
+    assert_eq!(connections.metadata_index_of_all(), Index(9));
     connections.on_heartbeat(Time(0), LINK, SERVING);
-    assert_eq!(connections.directory_index_of_all(), Index(5));
+    assert_eq!(connections.metadata_index_of_all(), Index(5));
 }
 
 /// The accepting end gets its first heartbeat a round trip after its reply. Hosts behind slow links never connected.

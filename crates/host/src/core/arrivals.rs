@@ -4,8 +4,8 @@
 //! again. So a member gets one turn for all inputs that have arrived since the last flush.
 
 use super::HostCore;
-use crate::directory::DIRECTORY;
 use crate::job::JobDone;
+use crate::metadata::METADATA_GROUP;
 use crate::port::MemberEvent;
 use bytes::Bytes;
 use driftless_node::codec::HostFrame;
@@ -70,7 +70,7 @@ impl Arrivals {
 
 impl HostCore {
     pub(super) fn on_arrival(&mut self, group: GroupId, arrival: Arrival) {
-        if group == DIRECTORY {
+        if group == METADATA_GROUP {
             // Its handshakes decide how the following frames are handled.
             self.deliver(group, arrival);
         } else {

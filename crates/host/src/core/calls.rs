@@ -2,7 +2,7 @@
 
 use super::HostCore;
 use crate::calls::{CallId, HostRequest, HostResponse};
-use crate::directory::host_of;
+use crate::metadata::host_of;
 use crate::port::HostAction;
 use crate::report::{HostFacts, HostReport};
 use crate::summary::name_groups;
@@ -17,7 +17,7 @@ impl HostCore {
     pub fn report(&self) -> HostResponse {
         let started = self.members.values().filter_map(|member| member.report(&self.shared));
         let members = started.chain(self.placements.failures()).collect();
-        let node = self.directory_node();
+        let node = self.metadata_node();
         let agreed = self
             .members
             .iter()
@@ -84,7 +84,7 @@ impl HostCore {
 
     pub(super) fn send_request(&mut self, number: u64, to: NodeId, request: HostRequest) {
         let deadline = request.deadline(self.shared.now, self.shared.election_timeout_us());
-        if to == self.directory_node().raft().id() {
+        if to == self.metadata_node().raft().id() {
             let call = CallId { link: None, number };
             self.calls.insert(call, deadline);
             return self.on_request(call, request);

@@ -1,13 +1,13 @@
 //! Passes received frames to the members, and follows the connections.
 //!
-//! The directory's node owns the connections: it dials, runs the handshake, and closes them. The other
+//! The metadata group's node owns the connections: it dials, runs the handshake, and closes them. The other
 //! members only have channels on connections whose handshake is complete.
 
 use super::HostCore;
 use super::arrivals::Arrival;
 use crate::calls::CallId;
 use crate::connections::Direction;
-use crate::directory::{DIRECTORY, host_of};
+use crate::metadata::{METADATA_GROUP, host_of};
 use crate::port::HostAction;
 use bytes::Bytes;
 use driftless_node::codec::frame::HEADER_BYTES;
@@ -40,10 +40,10 @@ impl HostCore {
                 frame.slice(HEADER_BYTES..),
             );
         } else if kind == Ok(HostFrame::Lookup) {
-            self.tell_directory(Event::Frame { link, frame: address_to_directory(frame) });
+            self.tell_metadata(Event::Frame { link, frame: address_to_metadata(frame) });
         } else {
-            // The directory's node also gets invalid frames. It reports them, and closes the connection.
-            self.tell_directory(Event::Frame { link, frame });
+            // The metadata group's node also gets invalid frames. It reports them, and closes the connection.
+            self.tell_metadata(Event::Frame { link, frame });
         }
     }
 
@@ -96,7 +96,7 @@ impl HostCore {
 
     /// Whether a recovery has dropped the sender. It may be a leader with a higher term, whose entries the node would accept.
     fn is_from_before_recovery(&self, group: GroupId, hello: &Bytes) -> bool {
-        self.directory().read(|state| match state.group(group) {
+        self.metadata().read(|state| match state.group(group) {
             Ok(record) if record.recoveries.count > 0 => {
                 matches!(PeerFrame::decode(hello), Ok((_, PeerFrame::Hello(hello))) if record.removed.contains(&hello.node_id))
             }
@@ -104,20 +104,21 @@ impl HostCore {
         })
     }
 
-    /// Passes an event of a connection to the directory's node.
-    pub(super) fn tell_directory(&mut self, event: Event) {
-        let turn = self.turn_of(DIRECTORY).expect("the directory's member is never erased");
+    /// Passes an event of a connection to the metadata group's node.
+    pub(super) fn tell_metadata(&mut self, event: Event) {
+        let turn =
+            self.turn_of(METADATA_GROUP).expect("the metadata group's member is never erased");
         turn.member.handle(event, turn.shared);
         self.update_connections();
     }
 
-    /// Follows the directory's node, which may have closed connections or completed handshakes.
+    /// Follows the metadata group's node, which may have closed connections or completed handshakes.
     pub(super) fn update_connections(&mut self) {
         while let Some(link) = self.shared.links_to_close.pop() {
             self.close(link);
         }
         self.shared.is_superseded = self.is_superseded();
-        let node = self.members[&DIRECTORY].node();
+        let node = self.members[&METADATA_GROUP].node();
         let reached =
             self.shared.connections.update(|link| node.peer_on(link), &mut self.shared.actions);
         for host in reached {
@@ -148,15 +149,15 @@ impl HostCore {
                 }
             }
         }
-        self.tell_directory(Event::Closed { link });
+        self.tell_metadata(Event::Closed { link });
     }
 }
 
-/// The group whose channel a frame belongs to. The directory has no channel.
+/// The group whose channel a frame belongs to. The metadata group has no channel.
 fn channel_of(kind: HostFrame) -> Option<GroupId> {
     match kind {
         HostFrame::Hello(group) | HostFrame::Close(group) | HostFrame::Other(group) => {
-            (group != DIRECTORY).then_some(group)
+            (group != METADATA_GROUP).then_some(group)
         }
         HostFrame::Heartbeat(_)
         | HostFrame::Lookup
@@ -165,10 +166,10 @@ fn channel_of(kind: HostFrame) -> Option<GroupId> {
     }
 }
 
-/// Names the directory in a lookup, because its sender does not know which group answers it.
-fn address_to_directory(frame: Bytes) -> Bytes {
+/// Names the metadata group in a lookup, because its sender does not know which group answers it.
+fn address_to_metadata(frame: Bytes) -> Bytes {
     match PeerFrame::decode(&frame) {
-        Ok((_, lookup)) => lookup.encode(DIRECTORY).concat().into(),
+        Ok((_, lookup)) => lookup.encode(METADATA_GROUP).concat().into(),
         Err(_) => frame,
     }
 }

@@ -3,8 +3,8 @@
 
 use super::arrivals::Arrival;
 use super::{Cleaning, HostCore};
-use crate::directory::{DIRECTORY, Slot};
 use crate::log::{LogReport, LogTask, MemberResult, Release};
+use crate::metadata::{METADATA_GROUP, Slot};
 use crate::port::HostAction;
 use driftless_node::StopReason;
 use driftless_node::raft::Index;
@@ -23,7 +23,7 @@ impl HostCore {
             // The member may have been erased since it sent the task.
             let Some(group) = self.group_in(slot) else { continue };
             self.on_arrival(group, Arrival::Log(done));
-            if group == DIRECTORY {
+            if group == METADATA_GROUP {
                 // A handshake may have waited for this write.
                 self.update_connections();
             }

@@ -8,7 +8,7 @@
 //! | `log_reports.rs` | passes the log's results to the members, and keeps the log small |
 //! | `job_results.rs` | passes the results of jobs to the members |
 //! | `calls.rs` | sends requests to hosts, and answers theirs |
-//! | `reconcile.rs` | starts the host, and keeps its members equal to those in the directory |
+//! | `reconcile.rs` | starts the host, and keeps its members equal to those in the metadata group |
 
 mod arrivals;
 mod calls;
@@ -23,11 +23,11 @@ mod tests;
 
 use crate::calls::CallId;
 use crate::connections::Direction;
-use crate::directory::{DIRECTORY, Directory, Slot};
 use crate::files::Files;
 use crate::log::{Stored, StoredMember};
 use crate::machine::erased;
 use crate::member::Member;
+use crate::metadata::{METADATA_GROUP, Metadata, Slot};
 use crate::placement::Placements;
 use crate::port::{HostAction, HostEvent, Settings};
 use crate::schedule::Schedule;
@@ -50,22 +50,22 @@ const RESUME_TIMEOUTS: u64 = 4;
 ///
 /// # Invariants
 ///
-/// - The directory's member always exists. No other member is created or erased before the stage `Serving`.
+/// - The metadata group's member always exists. No other member is created or erased before the stage `Serving`.
 /// - A node gets events only during a turn of its member.
 /// - Only the member of `open_turn` can have an open turn. After a flush, no turn is open and no input waits.
 pub struct HostCore {
     shared: Shared,
-    /// The members that have started. A stopped member stays until the directory drops it.
+    /// The members that have started. A stopped member stays until the metadata group drops it.
     members: BTreeMap<GroupId, Box<Member>>,
     placements: Placements,
     schedule: Schedule,
     arrivals: Arrivals,
     open_turn: Option<GroupId>,
     stage: Stage,
-    /// Set until the host has resumed its members or serves: when it stops waiting for a current directory.
+    /// Set until the host has resumed its members or serves: when it stops waiting for current metadata.
     resume_at: Option<Time>,
-    /// The requests that the directory's node has not answered yet.
-    directory_requests: BTreeMap<RequestToken, Requester>,
+    /// The requests that the metadata group's node has not answered yet.
+    metadata_requests: BTreeMap<RequestToken, Requester>,
     last_token: u64,
     /// The open requests to hosts, with their deadlines.
     calls: BTreeMap<CallId, Time>,
@@ -80,9 +80,9 @@ pub struct HostCore {
 /// How far the start of the host has come.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Stage {
-    /// The host's copy of the directory may be outdated.
+    /// The host's copy of the metadata may be outdated.
     Starting,
-    /// The copy is current, but the directory may not know the disk of this host yet.
+    /// The copy is current, but the metadata group may not know the disk of this host yet.
     Current,
     /// The host runs its members. The values are those of the last [`HostAction::Serving`].
     Serving { applied: Index, applied_by_all: Index },
@@ -112,12 +112,12 @@ impl HostCore {
         settings.options.is_cluster_closed = false;
         settings.options.unassigned_addresses.clear();
         let mut options = settings.options.clone();
-        // There is only one directory, so its heartbeats cost little.
+        // There is only one metadata group, so its heartbeats cost little.
         options.raft.quiesce_after_us = None;
-        // The hosts do not compare their copies of the directory periodically.
+        // The hosts do not compare their copies of the metadata periodically.
         options.compare_every_us = u64::MAX;
-        let missing = StartError::Machine("the log has no directory of groups");
-        let StoredMember { recovered, peers } = members.remove(&Slot::DIRECTORY).ok_or(missing)?;
+        let missing = StartError::Machine("the log has no metadata group");
+        let StoredMember { recovered, peers } = members.remove(&Slot::METADATA).ok_or(missing)?;
         let durable = Durable::default();
         let mut node = Node::new(options, identity.clone(), recovered, peers, &durable, moment)?;
         node.record_commits();
@@ -126,22 +126,22 @@ impl HostCore {
         }
 
         let shared = Shared::new(settings, moment);
-        let mut machine = erased(shared.directory.clone());
+        let mut machine = erased(shared.metadata.clone());
         machine.introduce(&mut node);
-        let member = Member::new(DIRECTORY, Slot::DIRECTORY, node, machine, &files);
+        let member = Member::new(METADATA_GROUP, Slot::METADATA, node, machine, &files);
         let waking_timeout_us = WAKING_TIMEOUTS * shared.election_timeout_us();
         let schedule = Schedule::new(shared.settings.waking_max, waking_timeout_us);
         let resume_at = Some(moment.now.after(RESUME_TIMEOUTS * shared.election_timeout_us()));
         let mut host = Self {
             shared,
-            members: BTreeMap::from([(DIRECTORY, Box::new(member))]),
+            members: BTreeMap::from([(METADATA_GROUP, Box::new(member))]),
             placements: Placements::new(files, identity, members),
             schedule,
             arrivals: Arrivals::default(),
             open_turn: None,
             stage: Stage::Starting,
             resume_at,
-            directory_requests: BTreeMap::new(),
+            metadata_requests: BTreeMap::new(),
             last_token: OWN_TOKENS,
             calls: BTreeMap::new(),
             tick_at: moment.now,
@@ -149,7 +149,7 @@ impl HostCore {
             reported_stuck: None,
             abandoned_batches: BTreeMap::new(),
         };
-        host.wake(DIRECTORY);
+        host.wake(METADATA_GROUP);
         Ok(host)
     }
 
@@ -163,11 +163,11 @@ impl HostCore {
             HostEvent::Frame(link, frame) => self.on_frame(link, frame),
             HostEvent::Accepted(link) => {
                 self.shared.connections.open(now, link, Direction::Accepted);
-                self.tell_directory(Event::Accepted { link });
+                self.tell_metadata(Event::Accepted { link });
             }
             HostEvent::Connected(link, peer) => {
                 self.shared.connections.open(now, link, Direction::Dialled);
-                self.tell_directory(Event::Connected { link, peer });
+                self.tell_metadata(Event::Connected { link, peer });
             }
             HostEvent::Closed(link) => {
                 // The last frames of a stopping host may hand over its leaderships.
@@ -210,7 +210,7 @@ impl HostCore {
             self.tick();
         }
         self.wake_members();
-        // The end of a turn can make work for other members, such as a request to the directory.
+        // The end of a turn can make work for other members, such as a request to the metadata group.
         loop {
             self.reconcile();
             self.start_catch_up_reads(is_tick);
@@ -229,9 +229,9 @@ impl HostCore {
         self.schedule.deadline().map_or(self.tick_at, |deadline| deadline.min(self.tick_at))
     }
 
-    /// The directory, as far as this host has applied it.
-    pub fn directory(&self) -> &Directory {
-        &self.shared.directory
+    /// The metadata, as far as this host has applied it.
+    pub fn metadata(&self) -> &Metadata {
+        &self.shared.metadata
     }
 
     /// The node of this host's member of `group`.
@@ -254,11 +254,11 @@ impl HostCore {
         self.shared.space.free().low_space
     }
 
-    fn directory_node(&self) -> &Node {
-        self.node(DIRECTORY).expect("the directory's member is never erased")
+    fn metadata_node(&self) -> &Node {
+        self.node(METADATA_GROUP).expect("the metadata group's member is never erased")
     }
 
-    /// Whether the host creates and erases members as the directory says. Before that, it may have resumed members.
+    /// Whether the host creates and erases members as the metadata group says. Before that, it may have resumed members.
     pub fn is_serving(&self) -> bool {
         matches!(self.stage, Stage::Serving { .. })
     }

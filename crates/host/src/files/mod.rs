@@ -8,7 +8,7 @@ mod names;
 #[cfg(test)]
 mod tests;
 
-use crate::directory::Slot;
+use crate::metadata::Slot;
 use any_disk::{AnyDisk, AnyFile};
 use driftless_node::SnapshotPort;
 use driftless_node::log::{Disk, SnapshotStore};

@@ -1,6 +1,6 @@
 //! The names of all snapshot files, by member.
 
-use crate::directory::Slot;
+use crate::metadata::Slot;
 use driftless_node::log::snapshot::FileName;
 use std::collections::{BTreeMap, BTreeSet};
 

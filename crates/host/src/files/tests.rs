@@ -1,7 +1,7 @@
 //! The views of the members and of the log on one data directory.
 
 use super::{Files, GroupDisk, SNAPSHOTS, User};
-use crate::directory::Slot;
+use crate::metadata::Slot;
 use driftless_node::log::Disk;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::raft::GroupId;

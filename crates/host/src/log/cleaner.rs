@@ -7,8 +7,8 @@
 //! 3. The segment is recycled.
 
 use super::task::{LogReport, Release};
-use crate::directory::Slot;
 use crate::files::GroupDisk;
+use crate::metadata::Slot;
 use driftless_node::log::{AppendError, Copier, Notes, Pin, SharedLog};
 use driftless_node::raft::Index;
 use std::collections::BTreeSet;

@@ -5,8 +5,8 @@ use super::peers::{KnownPeers, decode_peers};
 use super::scheduler::{Scheduler, Work};
 use super::task::{LogReport, LogTask, MemberResult};
 use super::writer::Writer;
-use crate::directory::Slot;
 use crate::files::GroupDisk;
+use crate::metadata::Slot;
 use driftless_node::log::{AppendError, Compaction, Identity, Opened, Recovered, Room, SharedLog};
 use driftless_node::raft::{Index, NodeId};
 use driftless_node::{LogDone, LogJob, run_log_jobs};
@@ -64,7 +64,7 @@ pub enum NextRun {
 pub struct Stored {
     /// The identity of the data directory.
     pub identity: Identity,
-    /// The members, including that of the directory.
+    /// The members, including that of the metadata group.
     pub members: BTreeMap<Slot, StoredMember>,
 }
 
@@ -99,7 +99,7 @@ impl LogPort {
         for recovered in groups {
             let slot = Slot::from_log(recovered.group);
             let peers = match slot {
-                Slot::DIRECTORY => log.inner.known_peers().clone(),
+                Slot::METADATA => log.inner.known_peers().clone(),
                 _ => decode_peers(log.note(recovered.group)),
             };
             members.insert(slot, StoredMember { recovered, peers });
@@ -179,7 +179,7 @@ impl LogPort {
     fn add_job(&mut self, slot: Slot, job: LogJob) {
         match job {
             LogJob::Append { ticket, record } => self.writer.append(slot, ticket, record),
-            LogJob::RememberPeer { peer, known } if slot != Slot::DIRECTORY => {
+            LogJob::RememberPeer { peer, known } if slot != Slot::METADATA => {
                 self.writer.remember_peer(&self.log, slot, peer, known);
             }
             LogJob::Compact { snapshot, through } => {

@@ -1,6 +1,6 @@
 //! The messages between the host and the log's thread.
 
-use crate::directory::Slot;
+use crate::metadata::Slot;
 use driftless_node::log::Room;
 use driftless_node::raft::{Index, Membership};
 use driftless_node::{LogDone, LogJob};

@@ -1,8 +1,8 @@
 //! The log of a host on a simulated disk.
 
 use super::{LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Release, Stored};
-use crate::directory::Slot;
 use crate::files::Files;
+use crate::metadata::Slot;
 use driftless_node::codec::{Entry, EntryKind};
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{

@@ -7,8 +7,8 @@
 
 use super::peers::{KnownPeers, decode_peers, encode_peers};
 use super::task::{LogReport, MemberResult};
-use crate::directory::Slot;
 use crate::files::GroupDisk;
+use crate::metadata::Slot;
 use driftless_node::codec::Entries;
 use driftless_node::log::{
     AcknowledgedState, AppendError, KnownPeer, Notes, Record, Room, SharedLog, SnapshotMeta,
@@ -85,7 +85,7 @@ impl Writer {
     }
 
     /// Queues a note if the state that `peer` has acknowledged has changed. The other facts in `known`
-    /// describe the disk of the peer's host, which the directory's node remembers for all members.
+    /// describe the disk of the peer's host, which the metadata group's node remembers for all members.
     pub(super) fn remember_peer(
         &mut self,
         log: &SharedLog<GroupDisk>,
@@ -93,7 +93,7 @@ impl Writer {
         peer: NodeId,
         known: KnownPeer,
     ) {
-        assert_ne!(slot, Slot::DIRECTORY, "the directory's peers are in a file");
+        assert_ne!(slot, Slot::METADATA, "the metadata group's peers are in a file");
         let mut peers = match self.changed_peers.get(&slot) {
             Some(unwritten) => unwritten.clone(),
             None => decode_peers(log.note(slot.in_log())),

@@ -4,12 +4,12 @@ use super::duties::CHANGE_TOKEN;
 use super::exports::EXPORT_TOKENS;
 use super::{Member, Phase};
 use crate::catch_up::{Read, ReadJob};
-use crate::directory::host_of;
 use crate::job::Job;
 use crate::log::LogTask;
+use crate::metadata::host_of;
 use crate::panics::catch_panic;
 use crate::port::HostAction;
-use crate::shared::{DirectoryAnswer, OWN_TOKENS, Shared};
+use crate::shared::{MetadataAnswer, OWN_TOKENS, Shared};
 use driftless_node::codec::EntryKind;
 use driftless_node::{
     Action, Answer, ApplyJob, Event, LogDone, LogJob, Memory, Report, RequestToken, SnapshotJob,
@@ -49,19 +49,19 @@ impl Member {
             Action::Apply(job) => self.apply(job, shared),
             Action::Snapshot(job) => self.submit_snapshot_job(job, shared),
 
-            // The links of the directory's node are the connections.
-            Action::Write { link, frame } if self.is_directory() => {
+            // The links of the metadata group's node are the connections.
+            Action::Write { link, frame } if self.is_metadata_group() => {
                 shared.connections.write(link, frame, &mut shared.actions);
             }
-            Action::Close { link } if self.is_directory() => shared.links_to_close.push(link),
-            Action::Dial { peer, address } if self.is_directory() => {
+            Action::Close { link } if self.is_metadata_group() => shared.links_to_close.push(link),
+            Action::Dial { peer, address } if self.is_metadata_group() => {
                 shared.actions.push(HostAction::Dial(peer, address));
             }
             Action::LookUp { own, address } => {
-                assert!(self.is_directory(), "only the links of this node have addresses");
+                assert!(self.is_metadata_group(), "only the links of this node have addresses");
                 shared.actions.push(HostAction::LookUp(own, address));
             }
-            Action::HangUp { peer } if self.is_directory() => {
+            Action::HangUp { peer } if self.is_metadata_group() => {
                 shared.actions.push(HostAction::HangUp(peer));
             }
 
@@ -83,8 +83,8 @@ impl Member {
     fn deliver_answer(&mut self, token: RequestToken, answer: Answer, shared: &mut Shared) {
         if token.0 < OWN_TOKENS {
             shared.actions.push(HostAction::Member(self.group, Action::Answer { token, answer }));
-        } else if self.is_directory() {
-            shared.from_directory.push(DirectoryAnswer { token, answer });
+        } else if self.is_metadata_group() {
+            shared.from_metadata.push(MetadataAnswer { token, answer });
         } else if token.0 >= EXPORT_TOKENS {
             self.on_export_barrier(token, &answer, shared);
         } else if token == CHANGE_TOKEN {
@@ -116,12 +116,14 @@ impl Member {
                 }
             }
             // An empty claim only asks for the free space, which each turn tells the node anyway. The
-            // file with the cluster's addresses belongs to the directory's node.
-            LogJob::Claim { bytes: 0 } | LogJob::KnowCluster(_) if !self.is_directory() => return,
+            // file with the cluster's addresses belongs to the metadata group's node.
+            LogJob::Claim { bytes: 0 } | LogJob::KnowCluster(_) if !self.is_metadata_group() => {
+                return;
+            }
             LogJob::Claim { bytes: bytes @ 1.. } => *bytes = shared.space.claim(self.slot, *bytes),
-            // The handshake need not wait for the log: the directory's node has made the identity of the
+            // The handshake need not wait for the log: the metadata group's node has made the identity of the
             // peer's disk durable already.
-            &mut LogJob::RememberPeer { peer, known } if !self.is_directory() => {
+            &mut LogJob::RememberPeer { peer, known } if !self.is_metadata_group() => {
                 self.events.push_back(Event::Log(LogDone::PeerRemembered { peer, known }));
             }
             _ => {}
@@ -132,7 +134,7 @@ impl Member {
     /// Applies committed entries in a job, because a slow state machine would delay the heartbeats of all groups.
     fn apply(&mut self, entries: ApplyJob, shared: &mut Shared) {
         let apply = self.jobs.take_machine().apply(&self.node, entries);
-        if self.is_directory() {
+        if self.is_metadata_group() {
             // Its commands are quick, and must not wait for those of applications.
             self.on_applied(apply(), shared);
         } else {
@@ -166,7 +168,7 @@ impl Member {
     /// Some notifications for the application concern the host too.
     fn observe(&mut self, notification: &Action, shared: &mut Shared) {
         match notification {
-            Action::MembersChanged if self.is_directory() => {
+            Action::MembersChanged if self.is_metadata_group() => {
                 shared.addresses.clear();
                 for (host, member) in self.node.members().members {
                     if let Some(address) = member.address {
@@ -194,21 +196,21 @@ impl Member {
     }
 
     fn stop(&mut self, reason: StopReason, shared: &mut Shared) {
-        if reason == StopReason::Removed && !self.is_directory() {
+        if reason == StopReason::Removed && !self.is_metadata_group() {
             // The usual text is about the data directory, which the other groups still need.
             self.halt("it was removed from the group", shared);
         } else {
             self.halt(&reason.to_string(), shared);
         }
         shared.actions.push(HostAction::Member(self.group, Action::Stop(reason.clone())));
-        // All members share the disk, and depend on the directory.
+        // All members share the disk, and depend on the metadata group.
         let is_disk_refused = matches!(
             reason,
             StopReason::OlderDisk { .. }
                 | StopReason::UnknownIncarnation { .. }
                 | StopReason::LeaderLacksCommitted { .. }
         );
-        if is_disk_refused || self.is_directory() {
+        if is_disk_refused || self.is_metadata_group() {
             shared.actions.push(HostAction::Stop(reason));
         }
     }

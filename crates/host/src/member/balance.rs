@@ -1,7 +1,7 @@
 //! Spreads the leaders over the hosts. Each group has a *preferred* voter, and its leader hands over to
 //! that voter. A host that has restarted would otherwise lead no group.
 
-use crate::directory::{DIRECTORY, host_of};
+use crate::metadata::{METADATA_GROUP, host_of};
 use crate::random::mix;
 use crate::shared::{OWN_TOKENS, Shared};
 use driftless_node::raft::{GroupId, NodeId, Role, Term, Time};
@@ -16,7 +16,7 @@ const ATTEMPTS_MAX: u32 = 5;
 
 /// # Invariants
 ///
-/// Only a leader plans a transfer, and never the leader of the directory.
+/// Only a leader plans a transfer, and never the leader of the metadata group.
 pub(super) struct Balancer {
     group: GroupId,
     stage: Stage,
@@ -41,7 +41,7 @@ impl Balancer {
 
     /// Plans a transfer, if `node` leads and is not the preferred voter.
     pub(super) fn plan(&mut self, node: &Node, shared: &Shared) {
-        if self.group == DIRECTORY || node.raft().role() != Role::Leader {
+        if self.group == METADATA_GROUP || node.raft().role() != Role::Leader {
             return;
         }
         if preferred(node) != Some(node.raft().id()) {
@@ -114,7 +114,7 @@ impl Balancer {
         if !self.is_due() {
             return None;
         }
-        assert_ne!(self.group, DIRECTORY, "the directory has no preferred leader");
+        assert_ne!(self.group, METADATA_GROUP, "the metadata group has no preferred leader");
         self.stage = Stage::Idle;
         let preferred = preferred(node)?;
         if preferred == node.raft().id() {

@@ -7,7 +7,7 @@
 //! Channels and connections both have a [`LinkId`]. In this file, a `link` is the number under which the node knows a
 //! channel, and a `connection` is the number under which the host knows a socket.
 
-use crate::directory::host_of;
+use crate::metadata::host_of;
 use crate::shared::Shared;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{Event, Frame, LinkId};

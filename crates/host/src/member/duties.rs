@@ -1,7 +1,7 @@
-//! When a leader does its duties towards the directory. `next_duty.rs` says which duty is next.
+//! When a leader does its duties towards the metadata group. `next_duty.rs` says which duty is next.
 
 use super::next_duty::{Duty, LeaderView, next_duty};
-use crate::directory::Command;
+use crate::metadata::Command;
 use crate::shared::{OWN_TOKENS, Operation, Requester, Shared};
 use driftless_node::raft::{Change, GroupId, NodeId, NodeSet, Role, Time};
 use driftless_node::{Action, Answer, ClientRequest, Node, RequestToken};
@@ -14,7 +14,7 @@ const CHANGE_TIMEOUTS: u64 = 2;
 /// # Invariants
 ///
 /// - No duty begins while a request waits for its answer. Each answer leads to another check.
-/// - The members are changed only directly after a read barrier on the directory. An outdated copy could
+/// - The members are changed only directly after a read barrier on the metadata group. An outdated copy could
 ///   name a move that a later move has replaced.
 pub(super) struct Duties {
     group: GroupId,
@@ -26,9 +26,9 @@ enum Stage {
     /// The last check has found no duty.
     Idle,
     CheckAt(Time),
-    /// A request to the directory or to the node has no answer yet.
+    /// A request to the metadata group or to the node has no answer yet.
     Waiting,
-    /// The read barrier has ended in this turn, so this host's copy of the directory is current.
+    /// The read barrier has ended in this turn, so this host's copy of the metadata is current.
     Confirmed,
 }
 
@@ -45,14 +45,14 @@ impl Duties {
         Self { group, stage: Stage::CheckAt(Time(0)) }
     }
 
-    /// The group or its record in the directory has changed.
+    /// The group or its record in the metadata group has changed.
     pub(super) fn request_check(&mut self, now: Time) {
         if self.stage != Stage::Waiting {
             self.stage = Stage::CheckAt(now);
         }
     }
 
-    /// The directory or the node has answered the request.
+    /// The metadata group or the node has answered the request.
     pub(super) fn on_answer(&mut self, answer: &Answer, shared: &Shared) {
         match answer {
             Answer::ReadReady => self.stage = Stage::Confirmed,
@@ -80,7 +80,7 @@ impl Duties {
         if !is_confirmed && !is_due {
             return None;
         }
-        node.set_moving(shared.directory.read(|state| state.is_moving(self.group)));
+        node.set_moving(shared.metadata.read(|state| state.is_moving(self.group)));
         if self.must_continue_alone(node, shared) {
             // The log may be damaged or full, or may have to claim space first.
             self.stage = Stage::CheckAt(shared.now.after(shared.election_timeout_us()));
@@ -94,7 +94,7 @@ impl Duties {
                 self.retry_later(shared);
             }
             Some(Duty::Report(command)) => {
-                let recoveries = shared.directory.read(|state| {
+                let recoveries = shared.metadata.read(|state| {
                     state.group(self.group).map_or(0, |record| record.recoveries.count)
                 });
                 self.ask(Operation::Propose(command.after_recoveries(recoveries)), shared);
@@ -122,7 +122,7 @@ impl Duties {
         let id = node.raft().id();
         let members = node.raft().membership();
         let survivor =
-            shared.directory.read(|state| state.group(self.group).ok()?.recoveries.survivor);
+            shared.metadata.read(|state| state.group(self.group).ok()?.recoveries.survivor);
         // A survivor that has lost its disk since is in no membership.
         survivor == Some(id) && members.contains(id) && members.iter().count() > 1
     }
@@ -131,8 +131,8 @@ impl Duties {
         if node.raft().role() != Role::Leader {
             return None;
         }
-        shared.directory.read(|state| {
-            // The host is about to erase a member that the directory has dropped.
+        shared.metadata.read(|state| {
+            // The host is about to erase a member that the metadata group has dropped.
             let record = state
                 .group(self.group)
                 .ok()
@@ -144,7 +144,7 @@ impl Duties {
     fn ask(&mut self, operation: Operation, shared: &mut Shared) {
         assert!(self.stage != Stage::Waiting, "the previous request has no answer yet");
         self.stage = Stage::Waiting;
-        shared.ask_directory(Requester::Leader(self.group), operation);
+        shared.ask_metadata(Requester::Leader(self.group), operation);
     }
 
     fn retry_later(&mut self, shared: &Shared) {

@@ -3,10 +3,10 @@
 use super::Member;
 use super::jobs::Compared;
 use crate::catch_up::Source;
-use crate::directory::host_of;
 use crate::job::{FilesOutcome, MemberOutcome};
 use crate::log::LogTask;
 use crate::machine::{Applied, Machine};
+use crate::metadata::host_of;
 use crate::panics::catch_panic;
 use crate::port::{HostAction, MemberEvent};
 use crate::shared::Shared;
@@ -42,11 +42,11 @@ impl Member {
 
     fn on_request(&mut self, request: ClientRequest, shared: &mut Shared) {
         let refusal = match &request {
-            _ if shared.is_superseded && !self.is_directory() => Some(RequestError::NoLeader),
+            _ if shared.is_superseded && !self.is_metadata_group() => Some(RequestError::NoLeader),
             ClientRequest::Propose { command, .. } if self.lacks_memory_for(command, shared) => {
                 Some(RequestError::Busy)
             }
-            ClientRequest::Change { change, .. } if !self.is_directory() => {
+            ClientRequest::Change { change, .. } if !self.is_metadata_group() => {
                 self.check_hosts(&change.changes, shared).err()
             }
             _ => None,
@@ -72,7 +72,7 @@ impl Member {
             };
             let host = host_of(id);
             if !shared.addresses.contains_key(&host)
-                || shared.directory.read(|state| state.is_retired(host))
+                || shared.metadata.read(|state| state.is_retired(host))
             {
                 return Err(RequestError::NoSuchHost(host));
             }
@@ -90,7 +90,7 @@ impl Member {
         let options = &shared.settings.options;
         // The node has a better error for a command that can never fit.
         let is_too_large = command.len() > options.command_bytes_max.min(options.pending_bytes_max);
-        if self.is_directory() || is_too_large {
+        if self.is_metadata_group() || is_too_large {
             return false;
         }
         self.counted_memory.pending + command.len() > shared.memory.free().pending
@@ -239,16 +239,16 @@ impl Member {
         }
     }
 
-    /// The directory may have a duty for this member.
+    /// The metadata group may have a duty for this member.
     pub(crate) fn request_duty_check(&mut self, shared: &Shared) {
         self.duties.request_check(shared.now);
     }
 
-    pub(crate) fn on_directory_answer(&mut self, answer: &Answer, shared: &Shared) {
+    pub(crate) fn on_metadata_answer(&mut self, answer: &Answer, shared: &Shared) {
         self.duties.on_answer(answer, shared);
     }
 
-    /// Stops the member, because the directory has dropped it. This needs no turn, because no flush follows.
+    /// Stops the member, because the metadata group has dropped it. This needs no turn, because no flush follows.
     pub(crate) fn on_dropped(&mut self, shared: &mut Shared) {
         self.node.stop_for(Some(StopReason::Removed), &mut self.actions);
         self.advance(shared);

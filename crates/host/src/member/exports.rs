@@ -54,7 +54,7 @@ impl Exports {
 
 impl Member {
     pub(crate) fn can_export(&self) -> bool {
-        self.is_running() && !self.is_directory()
+        self.is_running() && !self.is_metadata_group()
     }
 
     pub(crate) fn begin_export(&mut self, call: CallId, shared: &mut Shared) {
@@ -120,7 +120,7 @@ impl Member {
         shared: &mut Shared,
     ) {
         let record =
-            shared.directory.read(|state| state.group(self.group).cloned().unwrap_or_default());
+            shared.metadata.read(|state| state.group(self.group).cloned().unwrap_or_default());
         let Some(checksum) = record.imported.filter(|_| self.node.raft().last() == Position::ZERO)
         else {
             return report(Ok(()));

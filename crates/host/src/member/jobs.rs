@@ -1,10 +1,10 @@
 //! The jobs of one member. Its state machine and its snapshots move into a job, and return with the result.
 //! So they need no lock, and no thread of their own.
 
-use crate::directory::Slot;
 use crate::files::GroupDisk;
 use crate::job::{FilesOutcome, Job, MemberOutcome, Outcome};
 use crate::machine::Machine;
+use crate::metadata::Slot;
 use crate::port::HostAction;
 use crate::shared::Shared;
 use driftless_node::{ComparisonDone, ComparisonJob, SnapshotJob, SnapshotPort};

@@ -9,7 +9,7 @@
 //! | `channels.rs` | its links |
 //! | `jobs.rs` | lends its state machine and its snapshots to other threads |
 //! | `exports.rs` | passes its state to a backup, or begins with an export |
-//! | `duties.rs`, `next_duty.rs` | as the leader: keeps the group and the directory in agreement |
+//! | `duties.rs`, `next_duty.rs` | as the leader: keeps the group and the metadata group in agreement |
 //! | `balance.rs` | as the leader: hands over to the preferred voter |
 
 mod actions;
@@ -22,9 +22,9 @@ mod jobs;
 mod next_duty;
 mod turn;
 
-use crate::directory::{DIRECTORY, Slot};
 use crate::files::Files;
 use crate::machine::Machine;
+use crate::metadata::{METADATA_GROUP, Slot};
 use crate::report::{Integrity, LogFacts, MemberReport, MemberState, Running};
 use crate::schedule::Alarm;
 use crate::shared::Shared;
@@ -42,7 +42,7 @@ use std::collections::VecDeque;
 /// - `events` and `actions` are empty at the end of a turn, because another member gets these buffers.
 /// - `counted_memory` is this member's part of the host's memory budget.
 /// - A stopped member has no channels, counts no memory, and never runs again.
-/// - The directory's member uses the connections instead of channels, and counts no memory.
+/// - The metadata group's member uses the connections instead of channels, and counts no memory.
 pub(crate) struct Member {
     group: GroupId,
     slot: Slot,
@@ -92,7 +92,7 @@ impl Member {
         machine: Box<dyn Machine>,
         files: &Files,
     ) -> Self {
-        if group != DIRECTORY {
+        if group != METADATA_GROUP {
             node.begin_sharing();
             node.set_preference(balance::preference);
         }
@@ -141,7 +141,7 @@ impl Member {
         let raft = self.node.raft();
         let is_connected = |peer: NodeId| {
             self.node.reached().contains_key(&peer)
-                && (self.is_directory() || self.channels.is_open_to(peer, shared))
+                && (self.is_metadata_group() || self.channels.is_open_to(peer, shared))
         };
         let integrity = if self.node.is_damaged() {
             Integrity::Damaged
@@ -200,7 +200,7 @@ impl Member {
         self.balancer.is_due() && !self.has_stopped()
     }
 
-    fn is_directory(&self) -> bool {
-        self.group == DIRECTORY
+    fn is_metadata_group(&self) -> bool {
+        self.group == METADATA_GROUP
     }
 }

@@ -1,11 +1,11 @@
-//! The next step that brings a group and its record in the directory into agreement.
+//! The next step that brings a group and its record in the metadata group into agreement.
 //!
 //! 1. The leader reports added and removed members, so that their hosts create and erase them.
 //! 2. It moves the group, with ordinary changes of members.
 //!
 //! The step follows from the membership and the record alone, so a new leader continues where the group is.
 
-use crate::directory::{Command, GroupRecord, Move, host_of};
+use crate::metadata::{Command, GroupRecord, Move, host_of};
 use driftless_node::raft::{Change, GroupId, Membership, NodeId};
 use driftless_node::{MemberChange, Node};
 use std::collections::BTreeSet;
@@ -15,7 +15,7 @@ mod tests;
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Duty {
-    /// Propose this command to the directory.
+    /// Propose this command to the metadata group.
     Report(Command),
     /// Change the members of the group, as a step of its move.
     Change(MemberChange),
@@ -104,7 +104,7 @@ fn replace_voters(
     let placed = record.placed.iter().map(|placement| placement.member);
     let wanted: BTreeSet<NodeId> =
         placed.filter(|member| hosts.contains(&host_of(*member))).collect();
-    // A witness has no data. After its removal, the directory places a new member on its host.
+    // A witness has no data. After its removal, the metadata group places a new member on its host.
     if let Some(&witness) = wanted.iter().find(|member| members.is_witness(**member)) {
         return Change::Remove(witness).into();
     }

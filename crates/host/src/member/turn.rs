@@ -68,12 +68,12 @@ impl Member {
         self.node.evict_replicated();
         self.flush(shared);
         let is_quiet = self.counted_memory.pending == 0 && self.node.raft().deadline().is_none();
-        if is_quiet && !self.is_directory() {
+        if is_quiet && !self.is_metadata_group() {
             // The next entries may never come. After a restart, the member must not need a leader to apply its last ones.
             self.node.write_commit_index(shared.moment(), &mut self.actions);
             self.advance(shared);
         }
-        if self.is_directory() {
+        if self.is_metadata_group() {
             shared.has_waiting_handshake = self.node.has_waiting_handshake();
         }
         self.advance_exports(shared);
@@ -84,7 +84,7 @@ impl Member {
         }
 
         let node_deadline = self.node_deadline(shared);
-        if !self.is_directory() && (node_deadline.is_none() || is_quiet) {
+        if !self.is_metadata_group() && (node_deadline.is_none() || is_quiet) {
             // An idle member has no turns in which it could give up its cache for busy members.
             self.node.limit_memory(Memory::default());
             self.count_memory(shared);
@@ -183,7 +183,7 @@ impl Member {
     /// of all groups would occupy a host that is cut off. Waiting requests still get their timeouts.
     fn node_deadline(&mut self, shared: &Shared) -> Option<Time> {
         let deadline = self.node.deadline();
-        if self.is_directory() {
+        if self.is_metadata_group() {
             return deadline;
         }
         let raft = self.node.raft();
@@ -223,14 +223,14 @@ impl Member {
     /// Gives the node its share of the disk space and the memory, which other members may have changed.
     fn set_limits(&mut self, shared: &Shared) {
         self.node.set_unused_space(shared.space.free_for(self.slot).claimed_bytes);
-        // The directory must work even if the groups have used all memory.
-        if !self.is_directory() {
+        // The metadata group must work even if the groups have used all memory.
+        if !self.is_metadata_group() {
             self.node.limit_memory(shared.memory.free());
         }
     }
 
     fn count_memory(&mut self, shared: &mut Shared) {
-        let counts = !self.is_directory() && !self.has_stopped();
+        let counts = !self.is_metadata_group() && !self.has_stopped();
         let current = if counts { self.node.memory() } else { Memory::default() };
         shared.memory.count(self.counted_memory, current);
         self.counted_memory = current;

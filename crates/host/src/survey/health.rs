@@ -2,7 +2,7 @@
 
 use super::Survey;
 use super::placement::NO_LEADER;
-use crate::directory::{DIRECTORY, GroupRecord, host_of};
+use crate::metadata::{GroupRecord, METADATA_GROUP, host_of};
 use crate::report::{Integrity, Running};
 use crate::summary::{name_groups, name_hosts, summarise};
 use driftless_node::raft::{GroupId, Membership, NodeId};
@@ -21,18 +21,18 @@ pub struct Health {
     pub problems: BTreeMap<GroupId, String>,
     /// Those of these groups that are not known to have a leader with a majority.
     pub unavailable: Vec<GroupId>,
-    /// The problems of the hosts themselves, and of their directory.
+    /// The problems of the hosts themselves, and of their metadata group.
     pub host_problems: Vec<String>,
-    /// How many further hosts may fail, whichever they are, before a group or the directory loses its majority.
+    /// How many further hosts may fail, whichever they are, before a group or the metadata group loses its majority.
     pub tolerated_failures: usize,
     /// The groups that have no majority of good members without this host.
     needed_by: Vec<GroupId>,
-    /// Whether the directory may lack such a majority without this host.
-    is_needed_by_directory: bool,
+    /// Whether the metadata group may lack such a majority without this host.
+    is_needed_by_metadata: bool,
     has_majority: bool,
     /// The groups that the loss of one zone would stop, although a better placement exists.
     need_one_zone: Vec<GroupId>,
-    directory_needs_one_zone: bool,
+    metadata_needs_one_zone: bool,
 }
 
 /// The verdict on one group.
@@ -49,37 +49,38 @@ impl Health {
         self.problems.is_empty() && self.host_problems.is_empty()
     }
 
-    /// Whether the groups of this host, and the directory, have a majority of good members without it. A group does not
-    /// count if its member on this host has stopped already.
+    /// Whether the groups of this host, and the metadata group, have a majority of good members without it.
+    /// A group does not count if its member on this host has stopped already.
     pub fn may_stop(&self) -> bool {
-        self.needed_by.is_empty() && !self.is_needed_by_directory
+        self.needed_by.is_empty() && !self.is_needed_by_metadata
     }
 }
 
 impl Survey {
     /// The verdict of `this_host`.
     pub fn health(&self, this_host: NodeId) -> Health {
-        let directory = self.judge(DIRECTORY, self.hosts.keys().copied().collect(), this_host);
+        let metadata = self.judge(METADATA_GROUP, self.hosts.keys().copied().collect(), this_host);
         let mut health = Health {
             groups: 0,
             problems: BTreeMap::new(),
             unavailable: Vec::new(),
-            host_problems: directory.problems,
-            tolerated_failures: directory.tolerated_failures,
+            host_problems: metadata.problems,
+            tolerated_failures: metadata.tolerated_failures,
             needed_by: Vec::new(),
-            is_needed_by_directory: directory.needs_this_host,
-            has_majority: directory.is_available,
+            is_needed_by_metadata: metadata.needs_this_host,
+            has_majority: metadata.is_available,
             need_one_zone: self.groups_that_need_one_zone(),
-            directory_needs_one_zone: self.directory_needs_one_zone(),
+            metadata_needs_one_zone: self.metadata_needs_one_zone(),
         };
-        let is_current =
-            self.member(DIRECTORY, this_host).is_ok_and(|own| self.is_up_to_date(DIRECTORY, own));
+        let is_current = self
+            .member(METADATA_GROUP, this_host)
+            .is_ok_and(|own| self.is_up_to_date(METADATA_GROUP, own));
         if !is_current {
             // This host may not know all groups.
             health.tolerated_failures = 0;
-            health.is_needed_by_directory = true;
+            health.is_needed_by_metadata = true;
         }
-        for host in self.hosts.keys().filter(|host| self.directory.is_retired(**host)) {
+        for host in self.hosts.keys().filter(|host| self.metadata.is_retired(**host)) {
             health
                 .host_problems
                 .push(format!("the removal of host {} is incomplete: repeat it", host.0));
@@ -90,7 +91,7 @@ impl Survey {
                 .host_problems
                 .extend(problems.map(|problem| format!("host {} {problem}", host.0)));
         }
-        for (group, record) in self.directory.groups() {
+        for (group, record) in self.metadata.groups() {
             let placed = record.placed.iter().map(|placement| placement.member).collect();
             let mut verdict = self.judge(group, placed, this_host);
             verdict.problems.extend(self.pending_change(group, record));
@@ -113,7 +114,7 @@ impl Survey {
     /// broken for another reason does not count, because waiting would not help.
     pub fn groups_catching_up_on(&self, host: NodeId) -> Vec<GroupId> {
         let mut groups = Vec::new();
-        for (group, record) in self.directory.groups() {
+        for (group, record) in self.metadata.groups() {
             let Some(id) = record.on(host).map(|placement| placement.member) else { continue };
             if self.state_of(group, id).is_none() && record.moving.is_none() {
                 groups.push(group);
@@ -137,7 +138,7 @@ impl Survey {
 
     /// The first problem for which the move of `group` may wait.
     pub fn awaited_by_move(&self, group: GroupId) -> Option<String> {
-        let record = self.directory.group(group).ok()?;
+        let record = self.metadata.group(group).ok()?;
         let hosts = &record.moving.as_ref()?.hosts;
         let Some(leader) = self.serving_leader(group) else { return Some(NO_LEADER.into()) };
         let mut members: Vec<NodeId> = hosts
@@ -149,7 +150,7 @@ impl Survey {
         members.into_iter().find_map(|id| self.check_member(group, id, Some(leader)).err())
     }
 
-    /// Judges the `members` that the directory names, and those that the leader names.
+    /// Judges the `members` that the metadata group names, and those that the leader names.
     fn judge(
         &self,
         group: GroupId,
@@ -280,13 +281,13 @@ impl fmt::Display for Health {
                 "This host must not stop: it is needed by {}.",
                 name_groups(&self.needed_by)
             )?;
-        } else if self.is_needed_by_directory {
-            writeln!(f, "This host must not stop: the directory may need it.")?;
+        } else if self.is_needed_by_metadata {
+            writeln!(f, "This host must not stop: the metadata group may need it.")?;
         } else {
             writeln!(f, "This host may stop.")?;
         }
         if !self.host_problems.is_empty() {
-            writeln!(f, "the directory: {}", self.host_problems.join("; "))?;
+            writeln!(f, "the metadata group: {}", self.host_problems.join("; "))?;
         }
         f.write_str(&summarise(&self.problems))?;
         if !self.need_one_zone.is_empty() {
@@ -296,7 +297,7 @@ impl fmt::Display for Health {
                 name_groups(&self.need_one_zone)
             )?;
         }
-        if self.directory_needs_one_zone {
+        if self.metadata_needs_one_zone {
             writeln!(
                 f,
                 "One zone has at least half of the hosts. Its loss would stop the metadata group, and so \

@@ -18,7 +18,7 @@ pub use placement::{MovePlan, NewGroups};
 pub use recovery::RecoveryPlan;
 
 use crate::calls::HostResponse;
-use crate::directory::{State, host_of};
+use crate::metadata::{State, host_of};
 use crate::report::{HostFacts, MemberReport, MemberState, Running};
 use driftless_node::raft::{GroupId, Index, NodeId, Zone};
 use std::collections::BTreeMap;
@@ -26,8 +26,8 @@ use std::collections::BTreeMap;
 /// The newest reports of all hosts.
 #[derive(Debug, Default)]
 pub struct Survey {
-    /// The directory, as the asking host knows it.
-    directory: State,
+    /// The metadata, as the asking host knows it.
+    metadata: State,
     /// The facts about each host, or else the reason why it has not reported.
     hosts: BTreeMap<NodeId, Result<HostFacts, String>>,
     /// The zones that any host knows.
@@ -41,8 +41,8 @@ pub struct Survey {
 
 impl Survey {
     /// Replaces the reports by the responses of all hosts to [`HostRequest::Members`](crate::HostRequest).
-    pub fn add_round(&mut self, directory: State, responses: Vec<(NodeId, HostResponse)>) {
-        self.directory = directory;
+    pub fn add_round(&mut self, metadata: State, responses: Vec<(NodeId, HostResponse)>) {
+        self.metadata = metadata;
         self.hosts.clear();
         self.groups.clear();
         for (host, response) in responses {
@@ -78,9 +78,9 @@ impl Survey {
 
     fn add_reports(&mut self, reports: Vec<MemberReport>) {
         for report in reports {
-            // A host whose directory is behind may still run a leader from before a recovery.
+            // A host whose metadata is behind may still run a leader from before a recovery.
             let is_dropped = self
-                .directory
+                .metadata
                 .group(report.group)
                 .is_ok_and(|record| record.removed.contains(&report.id));
             if !is_dropped {
@@ -111,9 +111,9 @@ impl Survey {
         self.serving_leader(group)?.leader.map(host_of)
     }
 
-    /// The directory, as the asking host knew it.
-    pub fn directory(&self) -> &State {
-        &self.directory
+    /// The metadata, as the asking host knew it.
+    pub fn metadata(&self) -> &State {
+        &self.metadata
     }
 
     fn has_stopped(&self, group: GroupId, id: NodeId) -> bool {

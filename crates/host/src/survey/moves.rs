@@ -5,7 +5,7 @@
 
 use super::Survey;
 use super::placement::{MovePlan, NO_LEADER};
-use crate::directory::host_of;
+use crate::metadata::host_of;
 use crate::spread::Hosts;
 use crate::summary::summarise;
 use driftless_node::raft::{GroupId, Index, NodeId, Time};
@@ -90,7 +90,7 @@ impl Moves {
     pub fn review(&mut self, survey: &Survey, now: Time) {
         let mut ended = Vec::new();
         for (&group, planned) in &mut self.remaining {
-            let Ok(record) = survey.directory.group(group) else {
+            let Ok(record) = survey.metadata.group(group) else {
                 ended.push((group, Ok(())));
                 continue;
             };
@@ -174,7 +174,7 @@ impl PlannedMove {
         for &host in &self.to {
             survey.check_target(host, group, leader)?;
         }
-        let record = survey.directory.group(group).ok();
+        let record = survey.metadata.group(group).ok();
         let members = self.to.iter().filter_map(|host| record?.on(*host));
         if 2 * members.filter(|placed| survey.has_stopped(group, placed.member)).count()
             >= self.to.len()

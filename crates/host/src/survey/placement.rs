@@ -1,7 +1,7 @@
 //! Decides which hosts can take a member, and which groups move. `spread.rs` chooses among those hosts.
 
 use super::Survey;
-use crate::directory::{DIRECTORY, GroupRecord, host_of};
+use crate::metadata::{GroupRecord, METADATA_GROUP, host_of};
 use crate::report::{Integrity, Running};
 use crate::spread::{Hosts, Spread};
 use crate::summary::{name_hosts, summarise};
@@ -54,7 +54,7 @@ impl Survey {
         let mut spread = self.spread();
         let mut plan = MovePlan::default();
         for (group, record) in
-            self.directory.groups().filter(|(_, record)| record.on(drained).is_some())
+            self.metadata.groups().filter(|(_, record)| record.on(drained).is_some())
         {
             let Some(leader) = self.serving_leader(group) else {
                 plan.left_alone.insert(group, NO_LEADER.into());
@@ -80,7 +80,7 @@ impl Survey {
         let avoided = self.hosts.keys().filter_map(|host| self.check_host(*host).err()).collect();
         let mut plan = MovePlan { avoided, ..MovePlan::default() };
         let mut groups = BTreeMap::new();
-        for (group, record) in self.directory.groups() {
+        for (group, record) in self.metadata.groups() {
             match self.check_movable(group, record) {
                 Ok(()) => _ = groups.insert(group, record.future_hosts()),
                 // Its move has to end, or to fail.
@@ -89,7 +89,7 @@ impl Survey {
             }
         }
         self.spread().rebalance(&mut groups, |host, group| self.accepts(host, group));
-        for (group, record) in self.directory.groups() {
+        for (group, record) in self.metadata.groups() {
             if let Some(hosts) = groups.remove(&group)
                 && (record.moving.is_some() || hosts != record.hosts())
             {
@@ -103,7 +103,7 @@ impl Survey {
     pub fn plan_growth(&self, voters: usize) -> MovePlan {
         let mut spread = self.spread();
         let mut plan = MovePlan::default();
-        for (group, record) in self.directory.groups() {
+        for (group, record) in self.metadata.groups() {
             let kept = record.future_hosts();
             let present = self.leader(group).map(|leader| leader.log.membership().voters.len());
             if present.unwrap_or(kept.len()) >= voters {
@@ -155,7 +155,7 @@ impl Survey {
         }
         let mut spread = self.spread();
         let mut groups = Vec::new();
-        for (group, record) in self.directory.groups() {
+        for (group, record) in self.metadata.groups() {
             let Some(leader) = self.leader(group) else { continue };
             let hosts = record.voting_hosts(leader.log.membership());
             if self.needs_one_zone(&hosts) {
@@ -170,8 +170,8 @@ impl Survey {
         groups
     }
 
-    /// Whether the loss of one zone would stop the directory, in which all hosts vote.
-    pub(super) fn directory_needs_one_zone(&self) -> bool {
+    /// Whether the loss of one zone would stop the metadata group, in which all hosts vote.
+    pub(super) fn metadata_needs_one_zone(&self) -> bool {
         self.has_three_zones() && self.needs_one_zone(&self.hosts.keys().copied().collect())
     }
 
@@ -191,7 +191,7 @@ impl Survey {
         let hosts = self.hosts.keys().copied().filter(|host| self.has_reported(*host));
         Spread::new(
             hosts.map(|host| (host, self.zone_of(host).unwrap_or(Zone(0)))),
-            self.directory.groups().flat_map(|(_, record)| record.future_hosts()),
+            self.metadata.groups().flat_map(|(_, record)| record.future_hosts()),
         )
     }
 
@@ -221,7 +221,7 @@ impl Survey {
         if matches!(self.hosts.get(&host), Some(Ok(facts)) if facts.is_too_old_for(group, agreed)) {
             return Err(format!("host {} runs a program that is too old for the group", host.0));
         }
-        match self.directory.group(group).ok().and_then(|record| record.on(host)) {
+        match self.metadata.group(group).ok().and_then(|record| record.on(host)) {
             Some(placed) if self.has_stopped(group, placed.member) => {
                 self.member(group, placed.member).map(drop)
             }
@@ -230,10 +230,10 @@ impl Survey {
     }
 
     fn check_host(&self, host: NodeId) -> Result<(), String> {
-        let member = self.member(DIRECTORY, host)?;
+        let member = self.member(METADATA_GROUP, host)?;
         let problem = if !self.has_reported(host) {
             "is not connected"
-        } else if self.directory.is_retired(host) {
+        } else if self.metadata.is_retired(host) {
             "is being removed"
         } else if member.is_low_on_space {
             "has a nearly full disk"

@@ -1,7 +1,7 @@
 //! The changes that recover groups without a majority.
 
 use super::Survey;
-use crate::directory::{Command, GroupRecord, host_of};
+use crate::metadata::{Command, GroupRecord, host_of};
 use crate::report::{Integrity, LogFacts, MemberState, Running};
 use crate::spread::Spread;
 use crate::summary::name_hosts;
@@ -18,7 +18,7 @@ pub struct RecoveryPlan {
     pub hosts: BTreeSet<NodeId>,
     /// Whether too few hosts are left for all of its voters.
     pub has_fewer_voters: bool,
-    /// The command for the directory. It has no effect if another recovery comes first.
+    /// The command for the metadata group. It has no effect if another recovery comes first.
     pub command: Command,
 }
 
@@ -32,7 +32,7 @@ impl Survey {
     ) -> BTreeMap<GroupId, Result<RecoveryPlan, String>> {
         let mut spread = self.spread();
         let mut plans = BTreeMap::new();
-        for (group, record) in self.directory.groups() {
+        for (group, record) in self.metadata.groups() {
             if named.is_none_or(|named| named == group) && !self.can_elect(group) {
                 let is_lost = self.check_majority_is_lost(group, record, named.is_some());
                 plans.insert(
@@ -140,7 +140,7 @@ impl Survey {
             .count();
         lost > 0
             && self.leader(group).is_none()
-            && self.directory.group(group).is_ok_and(|record| 2 * lost >= record.placed.len())
+            && self.metadata.group(group).is_ok_and(|record| 2 * lost >= record.placed.len())
     }
 }
 

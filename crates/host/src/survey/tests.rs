@@ -4,7 +4,7 @@ mod placement;
 
 use super::Survey;
 use crate::calls::HostResponse;
-use crate::directory::{Command, DIRECTORY, State};
+use crate::metadata::{Command, METADATA_GROUP, State};
 use crate::random::Random;
 use crate::report::{
     HostFacts, HostReport, Integrity, LogFacts, MemberReport, MemberState, Running,
@@ -59,20 +59,20 @@ fn only_members_that_are_reported_as_good_count() {
     for seed in 0..1000 {
         let random = &mut Random::new(seed);
         let down = NodeId(2 + random.next_u64() % 8);
-        let mut directory = State::default();
+        let mut metadata = State::default();
         let mut reports: BTreeMap<NodeId, Vec<MemberReport>> = BTreeMap::new();
         let mut is_whole = true;
         let mut tolerated_failures = usize::MAX;
-        for group in [GroupId(0), GroupId(1), DIRECTORY] {
+        for group in [GroupId(0), GroupId(1), METADATA_GROUP] {
             let mut voters = hosts.clone();
-            if group != DIRECTORY {
+            if group != METADATA_GROUP {
                 voters.retain(|id| *id == LEADER || !random.next_u64().is_multiple_of(4));
-                directory.apply(Command::Create(group, voters.clone())).unwrap();
+                metadata.apply(Command::Create(group, voters.clone())).unwrap();
             }
             let mut good: usize = 0;
             for &id in voters.iter().filter(|id| **id != down) {
                 let is_good =
-                    id == LEADER || group == DIRECTORY || !random.next_u64().is_multiple_of(6);
+                    id == LEADER || group == METADATA_GROUP || !random.next_u64().is_multiple_of(6);
                 good += usize::from(is_good);
                 reports.entry(id).or_default().extend(report(group, id, &voters, is_good, random));
             }
@@ -85,7 +85,7 @@ fn only_members_that_are_reported_as_good_count() {
             (*host, HostResponse::decode(response.encode()).unwrap())
         };
         let mut survey = Survey::default();
-        survey.add_round(directory, hosts.iter().map(respond).collect());
+        survey.add_round(metadata, hosts.iter().map(respond).collect());
         let health = survey.health(LEADER);
         let verdict = (health.is_whole(), health.tolerated_failures, health.may_stop());
         assert_eq!(
@@ -106,10 +106,10 @@ fn a_refused_recovery_names_the_data_of_a_leader_that_has_stored_its_removal() {
     if let MemberState::Running(running) = &mut leader.state {
         running.log.memberships.push(Membership::of([2, 3].map(NodeId)));
     }
-    let mut directory = State::default();
-    directory.apply(Command::Create(group, voters)).unwrap();
+    let mut metadata = State::default();
+    metadata.apply(Command::Create(group, voters)).unwrap();
     let mut survey = Survey::default();
-    survey.add_round(directory, vec![(LEADER, response_of(vec![leader]))]);
+    survey.add_round(metadata, vec![(LEADER, response_of(vec![leader]))]);
     let why = survey.plan_recoveries(None).remove(&group).unwrap().unwrap_err();
     assert!(why.starts_with("the member on host 1 has data"), "{why}");
 }

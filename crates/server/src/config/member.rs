@@ -224,7 +224,7 @@ impl MemberConfig {
             read_lease_drift_ppm: given.get(&options::READ_LEASE_DRIFT_PPM)?,
             election_rank: given.get(&options::ELECTION_RANK)?,
             quiesce_after: (!quiesce_after.is_zero()).then_some(quiesce_after),
-            zone: zone.as_deref().map_or(0, driftless_member::zone),
+            zone: zone.as_deref().map_or(0, driftless_data_dir::zone),
             commit_zones,
             quota_backend_bytes,
             auto_compaction: AutoCompaction::from_given(given, &mut warnings)?,

@@ -31,7 +31,7 @@ pub use allow_list::AllowList;
 pub use auth::{AuthConfig, TokenConfig};
 pub use command_line::CommandLine;
 pub use compaction::AutoCompaction;
-pub use driftless_member::{ConfigError, Endpoint, InitialCluster, InitialMember, Url};
+pub use driftless_data_dir::{ConfigError, Endpoint, InitialCluster, InitialMember, Url};
 pub(crate) use help::help;
 pub(crate) use initial::SrvDiscovery;
 pub use initial::{Bootstrap, InitialOptions};

@@ -5,7 +5,7 @@ use super::flag::{Flag, Setting};
 use super::given::Given;
 use super::values::TlsVersion::{Tls12, Tls13};
 use super::{ConfigError, options, unsupported};
-use driftless_member::elements;
+use driftless_data_dir::elements;
 use driftless_tls::{
     AllowedNames, CipherSuite, FileRole, IdentityFiles, LoadError, TlsOptions, Versions,
 };

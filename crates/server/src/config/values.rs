@@ -2,7 +2,7 @@
 
 use super::flag::{Flag, Kind, ValueType};
 use super::{AllowList, ConfigError, Endpoint, Url};
-use driftless_member::elements;
+use driftless_data_dir::elements;
 use log::LevelFilter;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -10,7 +10,7 @@ use crate::origin::Origin;
 use crate::takeover::{self, Ports, Readiness, TakenOver};
 use driftless::{Binder, NodeId, Tls};
 use driftless_api as pb;
-use driftless_member::data_dir::{DataDir, EtcdDir};
+use driftless_data_dir::data_dir::{DataDir, EtcdDir};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 

@@ -8,9 +8,9 @@ use super::{etcd, storage};
 use crate::config::MemberConfig;
 use crate::service::Services;
 use driftless::{ClusterId, Handle, NodeId, Tls};
+use driftless_data_dir::data_dir::DataDir;
+use driftless_data_dir::value_file::PostponedLoading;
 use driftless_kv::Store;
-use driftless_member::data_dir::DataDir;
-use driftless_member::value_file::PostponedLoading;
 use tokio::sync::oneshot;
 
 pub(super) struct FirstDuties {

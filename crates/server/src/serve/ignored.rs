@@ -2,7 +2,7 @@
 
 use crate::config::{MemberConfig, Url};
 use driftless_api as pb;
-use driftless_member::canonical;
+use driftless_data_dir::canonical;
 use std::collections::BTreeSet;
 
 /// The log message about the `--initial-*` options of member `own`, which has

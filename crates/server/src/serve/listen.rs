@@ -35,7 +35,7 @@ pub(super) fn listen(
                 };
                 let is_optional = endpoints.iter().any(|other| {
                     matches!(other, Endpoint::Tcp(other) if is_other(&other)
-                        && driftless_member::share_address([other.address()], [url.address()]))
+                        && driftless_data_dir::share_address([other.address()], [url.address()]))
                 });
                 let encryption = encryption(endpoint.is_tls(), is_optional, tls).map_err(failed)?;
                 let listeners = bind(url, binder).map_err(failed)?;

@@ -6,7 +6,7 @@ use crate::config::MemberConfig;
 use crate::origin::advertised_peer_urls;
 use crate::service::urls_of;
 use driftless::{ClusterId, MemberChange, NodeId, RequestError, Tls, lookup_with_tls};
-use driftless_member::{Url, share_address};
+use driftless_data_dir::{Url, share_address};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -8,8 +8,8 @@ use crate::origin::Origin;
 use driftless::{
     Builder, ClusterId, NodeId, NodeOptions, Running, StartError, StartMode, Tls, Zone,
 };
+use driftless_data_dir::data_dir::DataDir;
 use driftless_kv::Store;
-use driftless_member::data_dir::DataDir;
 use std::time::Duration;
 
 const COMMAND_OVERHEAD_BYTES: usize = 512 << 10;

@@ -10,7 +10,7 @@ use crate::takeover::messages::{CATCH_UP, USE_TCP, name};
 use crate::takeover::peers::{Peer, PeerReport, has_http_proxy, probe, report_of};
 use driftless::Tls;
 use driftless_backup::{BackupError, EtcdMember};
-use driftless_member::data_dir::{EtcdDir, Inventory, Stage};
+use driftless_data_dir::data_dir::{EtcdDir, Inventory, Stage};
 use driftless_takeover::{self as protocol, Files, Promise, Relation, View};
 use std::fmt::Write as _;
 

@@ -5,7 +5,7 @@ use crate::backend::Backend;
 use crate::config::{ConfigError, MemberConfig};
 use crate::error::ServeError;
 use driftless::{NoSurvivor, OpenError, RecoverError, Recovered, StartError, Version, recover};
-use driftless_member::data_dir::{DataDir, Refusal};
+use driftless_data_dir::data_dir::{DataDir, Refusal};
 use std::io;
 use std::time::Duration;
 

@@ -70,7 +70,7 @@ fn load<'a>(
     options.identity = Some(files.clone());
     let hosts = hosts.chain(["localhost", "127.0.0.1", "::1"]);
     let name = |host: &str| {
-        driftless_member::ip_address(host).map_or(host.to_owned(), |it| it.0.to_string())
+        driftless_data_dir::ip_address(host).map_or(host.to_owned(), |it| it.0.to_string())
     };
     let hosts = hosts.map(name).collect();
     let create = move || {

@@ -4,8 +4,8 @@ use crate::config::{ConfigError, MemberConfig};
 use crate::error::{OriginError, ServeError};
 use driftless::{OpenError, StartError};
 use driftless_backup::{BackupError, EtcdMember};
+use driftless_data_dir::data_dir::{EtcdDir, Inventory, Room};
 use driftless_etcd_files::wal::{Digest, digests};
-use driftless_member::data_dir::{EtcdDir, Inventory, Room};
 use driftless_takeover::{Files, History, Mark, View};
 use std::io;
 

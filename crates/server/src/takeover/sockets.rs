@@ -38,7 +38,8 @@ pub(super) type Opened = BufReader<Connection>;
 pub(super) async fn connect(url: &str) -> io::Result<(Connection, String)> {
     Ok(match Endpoint::parse("initial-cluster", url).map_err(io::Error::other)? {
         Endpoint::Tcp(url) => {
-            let stream = TcpStream::connect(driftless_member::socket_name(&url.address())?).await?;
+            let stream =
+                TcpStream::connect(driftless_data_dir::socket_name(&url.address())?).await?;
             stream.set_nodelay(true)?;
             (Box::new(stream), url.address())
         }

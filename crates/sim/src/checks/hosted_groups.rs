@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 /// A new group starts within this many election timeouts, which is less than the pause before a retry.
 const START_TIMEOUTS: u64 = 7;
 
-/// Whether each host runs exactly the members that the directory names, all moves have ended, and all
+/// Whether each host runs exactly the members that the metadata group names, all moves have ended, and all
 /// members have applied the whole log of their group. A cluster of single members has no such groups.
 pub(super) fn hosted_groups_converged(cluster: &Cluster<'_>, operator: &Operator) -> Condition {
     let records = cluster.group_records();

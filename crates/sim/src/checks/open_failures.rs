@@ -50,9 +50,9 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
 pub(crate) fn agreement_stall(cluster: &Cluster<'_>) -> Stall {
     let is_distant = cluster.has_hosts() && cluster.distance.latency_spread_us > 0;
     let is_at_rest = |raft: &Raft| raft.commit_index() == raft.last().index;
-    let directory = cluster.leader_of(cluster.main_group());
-    let is_directory_at_rest = directory.is_some_and(|node| is_at_rest(node.raft()));
-    if !is_distant || !has_tiny_window(cluster) || !is_directory_at_rest {
+    let metadata = cluster.leader_of(cluster.main_group());
+    let is_metadata_at_rest = metadata.is_some_and(|node| is_at_rest(node.raft()));
+    if !is_distant || !has_tiny_window(cluster) || !is_metadata_at_rest {
         return Stall::Agreement;
     }
     let mut leaders = cluster.workload_groups().into_iter().filter_map(|it| cluster.leader_of(it));

@@ -103,7 +103,7 @@ pub(crate) fn hosts_run_their_members(cluster: &Cluster<'_>) -> Condition {
     for (id, host) in working {
         for group in cluster.hosted.groups_stored_on(id) {
             // The host may have crashed between learning of a removal and erasing the member.
-            let is_gone = host.core.directory().read(|state| match state.group(group) {
+            let is_gone = host.core.metadata().read(|state| match state.group(group) {
                 Ok(record) => record.removed.iter().any(|member| host_of(*member) == id),
                 Err(_) => cluster.doomed_groups.contains(&group),
             });

@@ -10,7 +10,7 @@ use crate::cluster::Cluster;
 use crate::cluster::running::Running;
 use crate::erased::{AnyReader, RemoteApp};
 use crate::stall::Stall;
-use driftless_host::{Directory, host_of};
+use driftless_host::{Metadata, host_of};
 
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToProcess};
 use crate::engine::network::{End, Process, Replica};
@@ -80,8 +80,8 @@ impl Wake for HasEvents {
 /// The member, as its port sees it during one call.
 struct Member<'a> {
     id: NodeId,
-    /// The directory of its host, which has the addresses for clients.
-    directory: Option<&'a Directory>,
+    /// The metadata of its host, which has the addresses for clients.
+    metadata: Option<&'a Metadata>,
     node: &'a Node,
     reader: AnyReader,
     app: &'a dyn RemoteApp,
@@ -101,7 +101,7 @@ impl PortMember for Member<'_> {
     }
 
     fn lineage(&self) -> Option<Lineage> {
-        self.directory.is_none().then(|| self.node.lineage())
+        self.metadata.is_none().then(|| self.node.lineage())
     }
 
     fn agreed(&self) -> Versions {
@@ -109,12 +109,12 @@ impl PortMember for Member<'_> {
     }
 
     fn announced(&self, member: NodeId) -> Option<ClientAddress> {
-        let Some(directory) = self.directory else {
+        let Some(metadata) = self.metadata else {
             return self.app.announced(&self.reader, member);
         };
         let peer_address = self.node.members().members.remove(&member)?.address?;
         let address =
-            directory.read(|state| state.client_address(host_of(member)).map(str::to_owned))?;
+            metadata.read(|state| state.client_address(host_of(member)).map(str::to_owned))?;
         Some(ClientAddress { member: member.0, peer_address, address })
     }
 
@@ -300,7 +300,7 @@ impl Ports<'_> {
         self.app.observe_agreement(node.agreed_versions());
         let mut member = Member {
             id: node.raft().id(),
-            directory: host.map(|host| host.core.directory()),
+            metadata: host.map(|host| host.core.metadata()),
             node,
             reader: cluster.reader(replica),
             app: &*self.app,

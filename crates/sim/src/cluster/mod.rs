@@ -1,7 +1,7 @@
 //! The simulated cluster: its members, the network between them, and virtual time.
 //!
 //! The members of the cluster form its *main group*. Either each of them is a single member of that
-//! group (`single/`), or it is a host (`host/`). The main group of hosts is their directory, and their
+//! group (`single/`), or it is a host (`host/`). The main group of hosts is their metadata group, and their
 //! other groups are *hosted groups*. The remaining files serve both kinds.
 //!
 //! The cluster calls neither clients nor faults. A method that produces an event for a node returns
@@ -41,7 +41,7 @@ use crate::plan::distance::Distance;
 use crate::plan::impairment::Impairment;
 use crate::plan::outage::{MemberFault, StepKind};
 use crate::plan::scenario::{HostSettings, Scenario};
-use driftless_host::DIRECTORY;
+use driftless_host::METADATA_GROUP;
 
 use crate::plan::{Plan, Target};
 use crate::property::Breach;
@@ -183,7 +183,7 @@ impl Cluster<'_> {
     }
 
     pub(crate) fn main_group(&self) -> GroupId {
-        if self.has_hosts() { DIRECTORY } else { GROUP }
+        if self.has_hosts() { METADATA_GROUP } else { GROUP }
     }
 
     /// Whether the clients of `group` still begin requests of their own accord.
@@ -313,7 +313,7 @@ impl Cluster<'_> {
     pub(crate) fn resolve_target(&self, target: Target) -> NodeId {
         let (number, leads) = match target {
             Target::Member(number) => (number, None),
-            // Hosts have many leaders. That of the directory is hit less often than that of the busiest group.
+            // Hosts have many leaders. That of the metadata group is hit less often than that of the busiest group.
             Target::Leader(number) if self.has_hosts() && number % 2 == 1 => {
                 (number, self.busiest_leader())
             }

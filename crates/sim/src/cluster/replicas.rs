@@ -51,7 +51,7 @@ impl Cluster<'_> {
             .max_by_key(|node| node.raft().term())
     }
 
-    /// The groups that run the workload. Those of hosts are taken from the directory of the first host.
+    /// The groups that run the workload. Those of hosts are taken from the metadata of the first host.
     pub(crate) fn workload_groups(&self) -> Vec<GroupId> {
         if self.has_hosts() {
             self.group_records().into_keys().collect()

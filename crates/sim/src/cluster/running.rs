@@ -5,7 +5,7 @@ use crate::cluster::single::SingleMember;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::ToProcess;
 use crate::engine::network::{ConnectionId, PeerAddress, Process};
-use driftless_host::DIRECTORY;
+use driftless_host::METADATA_GROUP;
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{LinkId, Node};
 use std::collections::{BTreeMap, VecDeque};
@@ -74,7 +74,9 @@ impl Running {
     pub(crate) fn node(&self) -> &Node {
         match &self.program {
             Program::Single(single) => &single.node,
-            Program::Host(host) => host.core.node(DIRECTORY).expect("a host has a directory"),
+            Program::Host(host) => {
+                host.core.node(METADATA_GROUP).expect("a host is in the metadata group")
+            }
         }
     }
 

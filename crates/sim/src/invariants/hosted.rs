@@ -103,7 +103,7 @@ impl HostedGroups {
         }
     }
 
-    /// Checks a record that a host is about to write, unless it belongs to the directory.
+    /// Checks a record that a host is about to write, unless it belongs to the metadata group.
     pub(crate) fn check_record(
         &mut self,
         host: NodeId,

@@ -253,7 +253,7 @@ impl HealthyMajority {
         for &voter in &voters {
             let replica = receiver_for(cluster, voter, &voters);
             let has_served = if cluster.has_hosts() && group == cluster.main_group() {
-                operator.probe_directory(cluster, replica, since)
+                operator.probe_metadata(cluster, replica, since)
             } else {
                 clients.probe(cluster, replica, since, cluster.plan.patience_us)
             };

@@ -7,7 +7,7 @@ use crate::property::{Breach, Check, Failure, ensure};
 use crate::random::Random;
 use crate::stall::Stall;
 use crate::standalone::{Launch, StandaloneHost, StandaloneMember, copy_of, failed};
-use driftless_host::{Command, DIRECTORY, HostEvent, MemberEvent};
+use driftless_host::{Command, HostEvent, METADATA_GROUP, MemberEvent};
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Log, Opened, Options};
 use driftless_node::raft::{GroupId, Membership, Moment, NodeId};
@@ -234,7 +234,7 @@ impl Site {
     }
 
     fn main_group(&self) -> GroupId {
-        if self.has_hosts { DIRECTORY } else { GROUP }
+        if self.has_hosts { METADATA_GROUP } else { GROUP }
     }
 
     fn log_options(&mut self) -> Options {

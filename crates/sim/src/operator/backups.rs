@@ -102,12 +102,12 @@ impl Backups {
         if is_last {
             self.last_round = LastRound::Running(host);
         }
-        let directory = cluster.host(host).core.directory().read(Clone::clone);
-        let promised = directory
+        let metadata = cluster.host(host).core.metadata().read(Clone::clone);
+        let promised = metadata
             .groups()
             .map(|(group, _)| (group, cluster.checker(group).applied_commands().len()))
             .collect();
-        let backup = Backup::new(&directory, host.member, cluster.random.draw(), &BTreeSet::new());
+        let backup = Backup::new(&metadata, host.member, cluster.random.draw(), &BTreeSet::new());
         cluster.log(|| format!("host {} begins a backup", host.member));
         self.advance(
             cluster,
@@ -153,8 +153,8 @@ impl Backups {
         let requests = cluster
             .host(current.host)
             .core
-            .directory()
-            .read(|directory| current.backup.advance(directory, now));
+            .metadata()
+            .read(|metadata| current.backup.advance(metadata, now));
         let requests = match requests {
             Ok(requests) => requests,
             Err(why) => {
@@ -192,7 +192,7 @@ impl Backups {
 /// Recovers the cluster as if all hosts lost power now, and only some of their disks survived.
 fn recover_some_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) -> Check {
     let mut logs = Vec::new();
-    let mut has_directory = false;
+    let mut has_metadata = false;
     for member in cluster.members.values() {
         // No recovery can know that a disk is an old copy, or that it has dropped a write.
         let is_honest = !member.is_damaged()
@@ -201,7 +201,7 @@ fn recover_some_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) 
             // The copy keeps the faults of its disk, such as a lack of space.
             if let Ok(log) = open_copy(member, cluster.random.draw(), cluster.plan.segment_bytes) {
                 logs.push(log);
-                has_directory |= cluster.committed.is_voter(member.id)
+                has_metadata |= cluster.committed.is_voter(member.id)
                     && cluster
                         .hosts()
                         .any(|(process, host)| process.member == member.id && host.is_serving);
@@ -210,8 +210,8 @@ fn recover_some_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) 
     }
     match Salvage::plan(logs) {
         Ok(salvage) => check_salvage(cluster, workloads, &salvage),
-        Err(error) if has_directory => Err(recovery_failed(error)),
-        // A host that does not serve may not have received the directory yet.
+        Err(error) if has_metadata => Err(recovery_failed(error)),
+        // A host that does not serve may not have received the metadata group yet.
         Err(_) => Ok(()),
     }
 }

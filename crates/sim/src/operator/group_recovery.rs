@@ -42,7 +42,7 @@ impl GroupRecovery {
         Some(Self { group, survivor: survivor.process })
     }
 
-    /// Orders the recovery, again if necessary. Returns whether the directory has it, and the crash is over.
+    /// Orders the recovery, again if necessary. Returns whether the metadata group has it, and the crash is over.
     pub(crate) fn advance(&mut self, cluster: &mut Cluster<'_>, operator: &mut Operator) -> bool {
         let is_ordered = cluster
             .group_records()
@@ -61,7 +61,7 @@ impl GroupRecovery {
                 is_ordered || leader.is_none_or(|host| host == self.survivor.member),
                 "the checks take a stopped leader for a running one"
             );
-            operator.change_directory(cluster, plan.command);
+            operator.change_metadata(cluster, plan.command);
             let crash_us = cluster.random.below(cluster.plan.election_timeout_us);
             cluster.after(crash_us, FaultEnd::Restart(self.survivor));
         }

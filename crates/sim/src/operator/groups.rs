@@ -109,11 +109,11 @@ impl Operator {
             (0, _) => {
                 let group = GroupId(random.below(self.groups.next_id));
                 let hosts = pick_hosts(cluster);
-                self.change_directory(cluster, Command::Create(group, hosts));
+                self.change_metadata(cluster, Command::Create(group, hosts));
             }
             _ if lacks_groups => self.create_group(cluster),
             (1 | 2, Some(group)) => {
-                if self.change_directory(cluster, Command::Delete(group)) {
+                if self.change_metadata(cluster, Command::Delete(group)) {
                     self.groups.live.remove(&group);
                     cluster.doomed_groups.insert(group);
                 }
@@ -151,7 +151,7 @@ impl Operator {
             hosts = chosen;
         }
         let command = Command::Create(group, hosts);
-        if self.change_directory(cluster, command) {
+        if self.change_metadata(cluster, command) {
             self.groups.next_id += 1;
         }
     }
@@ -165,14 +165,14 @@ impl Operator {
 
     fn move_group(&mut self, cluster: &mut Cluster<'_>, group: GroupId) {
         let hosts = pick_hosts(cluster);
-        if self.change_directory(cluster, Command::Move(group, hosts.clone())) {
+        if self.change_metadata(cluster, Command::Move(group, hosts.clone())) {
             let is_first = !self.groups.moves.contains_key(&group);
             self.groups.moves.insert(group, is_first.then_some(hosts));
         }
     }
 
     /// Sends a command to a host that serves. Returns false if there is none.
-    pub(super) fn change_directory(&mut self, cluster: &mut Cluster<'_>, command: Command) -> bool {
+    pub(super) fn change_metadata(&mut self, cluster: &mut Cluster<'_>, command: Command) -> bool {
         let serving = cluster.hosts().filter(|(_, host)| host.is_serving);
         let serving: Vec<Replica> =
             serving.map(|(process, _)| cluster.main_replica(process)).collect();
@@ -181,7 +181,7 @@ impl Operator {
         self.submit(
             cluster,
             receiver,
-            OperatorAction::Directory(command),
+            OperatorAction::Metadata(command),
             false,
             |token, deadline| ClientRequest::Propose { token, command: encoded, deadline },
         );

@@ -75,8 +75,8 @@ enum OperatorAction {
     },
     /// A leadership transfer.
     Transfer { to: NodeId },
-    /// A change of the directory of hosts.
-    Directory(Command),
+    /// A change of the metadata group.
+    Metadata(Command),
     /// A membership change or a transfer in a hosted group. The host may undo it at once, so any answer is
     /// right.
     InHostedGroup,
@@ -89,7 +89,7 @@ impl OperatorAction {
         match self {
             Self::Change { changes, .. } => describe_changes(changes),
             Self::Transfer { to } => format!("the transfer to member {to}"),
-            Self::Directory(_) => "a command for the metadata group".to_owned(),
+            Self::Metadata(_) => "a command for the metadata group".to_owned(),
             Self::InHostedGroup => "a change or a transfer in its group".to_owned(),
             Self::Probe(_) => "a probe".to_owned(),
         }

@@ -31,7 +31,7 @@ impl PlannedMoves {
         self.moves.review(&survey, Time(cluster.now));
         self.begun.extend(std::iter::from_fn(|| self.moves.begin_next()));
         self.begun.retain(|&group, hosts| {
-            let Ok(record) = survey.directory().group(group) else { return false };
+            let Ok(record) = survey.metadata().group(group) else { return false };
             if record.moving.is_none() && record.hosts() == *hosts {
                 cluster.count_on_hosts(HostSituation::PlannedMoveEnded);
                 self.moves.end(group, Ok(()));
@@ -58,10 +58,10 @@ impl Operator {
         let is_open = self
             .requests
             .values()
-            .any(|open| matches!(&open.action, OperatorAction::Directory(it) if *it == command));
+            .any(|open| matches!(&open.action, OperatorAction::Metadata(it) if *it == command));
         if !is_open {
             self.groups.moves.insert(group, None);
-            self.change_directory(cluster, command);
+            self.change_metadata(cluster, command);
         }
     }
 }

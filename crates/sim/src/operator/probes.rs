@@ -19,7 +19,7 @@ pub(super) enum Probe {
 impl Operator {
     /// Whether this member of the metadata group has served a write and a read that were sent since this time.
     /// Otherwise sends the next of them.
-    pub(crate) fn probe_directory(
+    pub(crate) fn probe_metadata(
         &mut self,
         cluster: &mut Cluster<'_>,
         replica: Replica,

@@ -10,7 +10,7 @@ use crate::operator::planned_moves::PlannedMoves;
 use crate::property::{Breach, ensure};
 use crate::report::HostSituation;
 use crate::stall::Stall;
-use driftless_host::{Command, DIRECTORY, host_of, summarise};
+use driftless_host::{Command, METADATA_GROUP, host_of, summarise};
 use driftless_node::Node;
 use driftless_node::raft::{Change, GroupId, NodeId};
 use std::collections::{BTreeSet, VecDeque};
@@ -161,8 +161,8 @@ fn drain(cluster: &mut Cluster<'_>, host: NodeId) -> Result<PlannedMoves, Breach
 
 /// Takes the next step towards the removal of a drained host. The groups that are on all hosts must shrink first.
 fn request_removal(cluster: &mut Cluster<'_>, operator: &mut Operator, host: NodeId) {
-    if cluster.survey().directory().retired_among(&[host].into()).is_some() {
-        if let Some(receiver) = cluster.replica_on(NodeId(1), DIRECTORY) {
+    if cluster.survey().metadata().retired_among(&[host].into()).is_some() {
+        if let Some(receiver) = cluster.replica_on(NodeId(1), METADATA_GROUP) {
             operator.repeat_change(cluster, receiver, Change::Remove(host));
         }
         return;
@@ -173,7 +173,7 @@ fn request_removal(cluster: &mut Cluster<'_>, operator: &mut Operator, host: Nod
             operator.repeat_move(cluster, group, hosts);
         }
     }
-    operator.change_directory(cluster, Command::Retire(host));
+    operator.change_metadata(cluster, Command::Retire(host));
 }
 
 /// The hosts on which `status --may-stop` succeeds. Checks that none of them runs a member that a quorum needs.
@@ -181,7 +181,7 @@ pub(super) fn hosts_that_may_stop(cluster: &Cluster<'_>) -> Result<Vec<NodeId>, 
     let survey = cluster.survey();
     let hosts: Vec<NodeId> =
         cluster.committed.iter().filter(|host| survey.health(*host).may_stop()).collect();
-    for (group, record) in survey.directory().groups() {
+    for (group, record) in survey.metadata().groups() {
         for &host in &hosts {
             let runs = |id| cluster.replicas(group).any(|(_, node)| node.raft().id() == id);
             let can_do_without = |node: &Node| {

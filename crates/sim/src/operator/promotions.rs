@@ -1,7 +1,7 @@
 //! A move must promote a learner only after that learner has applied the entry that added it.
 
 use crate::property::{Check, ensure};
-use driftless_host::DIRECTORY;
+use driftless_host::METADATA_GROUP;
 use driftless_node::Node;
 use driftless_node::raft::{GroupId, Index, NodeId, Role};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +28,8 @@ impl Promotions {
             learner.applied = learner.applied.max(node.applied_position().index);
         }
         let at = raft.log_terms().membership_index();
-        if raft.role() != Role::Leader || group == DIRECTORY || self.unchecked.contains(&group) {
+        if raft.role() != Role::Leader || group == METADATA_GROUP || self.unchecked.contains(&group)
+        {
             return Ok(());
         }
         let members = raft.membership();

@@ -374,10 +374,10 @@ impl Operator {
                     _ => Situation::TransferRefused,
                 });
             }
-            (OperatorAction::Directory(command), Answer::Applied { reply, .. }) => {
+            (OperatorAction::Metadata(command), Answer::Applied { reply, .. }) => {
                 self.groups.on_reply(cluster, command, reply)?;
             }
-            (OperatorAction::Directory(_) | OperatorAction::Probe(_), Answer::Refused(_))
+            (OperatorAction::Metadata(_) | OperatorAction::Probe(_), Answer::Refused(_))
             | (OperatorAction::InHostedGroup, _) => {}
             (&OperatorAction::Probe(probe), _) => {
                 self.served_probes.insert((replica, probe), request.sent_at);

@@ -6,7 +6,7 @@ use crate::erased::Workloads;
 use crate::property::{Breach, Check, Property, ensure};
 use crate::random::hash_bytes;
 use bytes::Bytes;
-use driftless_host::{BackupFile, Directory, Files, restore};
+use driftless_host::{BackupFile, Files, Metadata, restore};
 use driftless_node::codec::EntryKind;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Log, Opened, Options, Recovered, SnapshotStore};
@@ -36,9 +36,9 @@ pub(super) fn check_restore(
         let Opened { log, groups: mut members, .. } =
             Log::open(disk.clone(), None, Options::small(cluster.plan.segment_bytes))
                 .map_err(failed)?;
-        let mut directory = Directory::default();
-        load(&disk, &members.pop().expect("a host has a directory"), &mut directory)?;
-        for (group, record) in directory.read(Clone::clone).groups() {
+        let mut metadata = Metadata::default();
+        load(&disk, &members.pop().expect("a host is in the metadata group"), &mut metadata)?;
+        for (group, record) in metadata.read(Clone::clone).groups() {
             let Some((placement, &count)) = record.on(host).zip(promised.get(&group)) else {
                 continue;
             };

@@ -183,7 +183,7 @@ impl Outage {
         for group in groups {
             for replica in owing_replicas(cluster, group, None) {
                 let has_served = if cluster.has_hosts() && group == cluster.main_group() {
-                    operator.probe_directory(cluster, replica, since)
+                    operator.probe_metadata(cluster, replica, since)
                 } else {
                     clients.probe(cluster, replica, since, timeout_us)
                 };

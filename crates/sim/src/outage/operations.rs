@@ -66,7 +66,7 @@ fn ended_in(cluster: &Cluster<'_>, group: GroupId, leader: &Raft) -> Condition {
     else {
         return Ok(());
     };
-    let moving = host.core.directory().read(|state| state.group(group).ok()?.moving.clone());
+    let moving = host.core.metadata().read(|state| state.group(group).ok()?.moving.clone());
     let Some(moving) = moving else { return Ok(()) };
     let (working, failed): (Vec<NodeId>, Vec<NodeId>) =
         moving.hosts.iter().partition(|id| works(cluster, **id));

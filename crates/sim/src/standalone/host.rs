@@ -4,7 +4,7 @@ use super::opaque::Opaque;
 use super::{Launch, Standalone, failed};
 use crate::property::Breach;
 use driftless_host::{
-    DIRECTORY, Files, HostAction, HostCore, HostEvent, LogPort, LogTask, Settings, erased,
+    Files, HostAction, HostCore, HostEvent, LogPort, LogTask, METADATA_GROUP, Settings, erased,
 };
 use driftless_node::Node;
 use driftless_node::log::Log;
@@ -97,6 +97,6 @@ impl Standalone for StandaloneHost {
     }
 
     fn node(&self) -> &Node {
-        self.core.node(DIRECTORY).expect("the directory's member is never erased")
+        self.core.node(METADATA_GROUP).expect("the metadata group's member is never erased")
     }
 }

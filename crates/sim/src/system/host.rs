@@ -8,7 +8,7 @@ use crate::property::{Breach, Check, Property, ensure};
 use crate::report::HostSituation;
 use crate::system::{APPLY_RETRY_US, System};
 use driftless_host::{
-    DIRECTORY, HostAction, HostEvent, Job, JobDone, JobKind, LogReport, MemberEvent, host_of,
+    HostAction, HostEvent, Job, JobDone, JobKind, LogReport, METADATA_GROUP, MemberEvent, host_of,
 };
 use driftless_node::raft::GroupId;
 use driftless_node::{Action, StopReason};
@@ -161,7 +161,7 @@ impl System<'_> {
             HostAction::NotStarted(group, why) => {
                 end.damage = Some(format!("the member of group {} does not start: {why}", group.0));
             }
-            HostAction::Member(group, Action::Stop(reason)) if group != DIRECTORY => {
+            HostAction::Member(group, Action::Stop(reason)) if group != METADATA_GROUP => {
                 self.on_member_stop(replica(group), reason, end)?;
             }
             HostAction::Member(group, action) => {
@@ -225,7 +225,7 @@ impl System<'_> {
     }
 
     fn on_member_action(&mut self, replica: Replica, action: Action) -> Check {
-        if replica.group != DIRECTORY {
+        if replica.group != METADATA_GROUP {
             let Some(member) = self.cluster.host(replica.process).members.get_mut(&replica.group)
             else {
                 return Ok(());

@@ -13,7 +13,7 @@ use clap::Args;
 use driftless_api as pb;
 use driftless_api::client::{ClusterClient, MaintenanceClient};
 use driftless_client::{Cluster, Endpoint, Error, accepts_connections};
-use driftless_member::{Url, share_address};
+use driftless_data_dir::{Url, share_address};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

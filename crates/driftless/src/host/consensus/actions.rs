@@ -7,8 +7,8 @@
 use super::HostConsensus;
 use crate::host::inbox::MemberInbox;
 use crate::host::member::RunningMember;
-use crate::host::view::{DirectoryProgress, MemberStart};
-use driftless_host::{DIRECTORY, HostAction, Job, LogTask, host_of, name_hosts};
+use crate::host::view::{MemberStart, MetadataProgress};
+use driftless_host::{HostAction, Job, LogTask, METADATA_GROUP, host_of, name_hosts};
 use driftless_node::raft::{GroupId, Role, Time};
 use driftless_node::{Action, Report, StopReason};
 use std::any::Any;
@@ -140,7 +140,7 @@ impl HostConsensus {
                 group.0
             ),
             HostAction::Serving { applied, applied_by_all } => {
-                let progress = DirectoryProgress { this_host: applied, all_hosts: applied_by_all };
+                let progress = MetadataProgress { this_host: applied, all_hosts: applied_by_all };
                 self.view.send_modify(|view| view.progress = Some(progress));
             }
             // `sort_actions` does not defer these.
@@ -158,7 +158,7 @@ impl HostConsensus {
     fn execute_for_member(&mut self, group: GroupId, action: Action) {
         match action {
             // The core stops the whole host in this case.
-            Action::Stop(_) if group == DIRECTORY => {}
+            Action::Stop(_) if group == METADATA_GROUP => {}
             Action::Stop(reason) => {
                 if reason != StopReason::Removed {
                     log::error!("the member of group {} stops: {reason}", group.0);
@@ -182,8 +182,8 @@ impl HostConsensus {
         if let Some(member) = self.members.get(&group) {
             member.front.counters.reported(report);
         }
-        if group == DIRECTORY {
-            let node = self.core.node(DIRECTORY).expect("a host has a directory");
+        if group == METADATA_GROUP {
+            let node = self.core.node(METADATA_GROUP).expect("a host is in the metadata group");
             self.report_logger.report(&node.status(), report, None);
         } else if let Report::Members(members) = report
             && !members.is_joint()
@@ -215,7 +215,7 @@ impl HostConsensus {
     }
 
     fn publish_start(&self, group: GroupId, start: MemberStart) {
-        assert!(group != DIRECTORY, "the directory's member starts with the host");
+        assert!(group != METADATA_GROUP, "the metadata group's member starts with the host");
         self.view.send_modify(|view| {
             view.members.insert(group, start);
         });

@@ -6,7 +6,7 @@ use crate::inbox::{ApplicationMessage, LinkMessage};
 use crate::metrics::add;
 use crate::storage::export_file::OpenReply;
 use crate::storage::open_newest;
-use driftless_host::{DIRECTORY, HostEvent, JobDone, MemberEvent};
+use driftless_host::{HostEvent, JobDone, METADATA_GROUP, MemberEvent};
 use driftless_node::Node;
 use driftless_node::raft::{GroupId, Time};
 
@@ -73,8 +73,8 @@ impl HostConsensus {
     }
 
     fn stop_member(&mut self, now: Time, group: GroupId) -> Next {
-        // `Host::stop` uses the handle of the directory.
-        if group == DIRECTORY {
+        // `Host::stop` uses the handle of the metadata group.
+        if group == METADATA_GROUP {
             return Next::StopHost;
         }
         self.core.handle(now, HostEvent::Member(group, MemberEvent::Stop));

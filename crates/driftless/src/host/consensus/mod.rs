@@ -25,7 +25,7 @@ use crate::inbox::answers::Answers;
 use crate::inbox::{ApplicationMessage, CloseInbox, PeerLink};
 use crate::links::Dialler;
 use crate::metrics::Counters;
-use driftless_host::{DIRECTORY, Directory, HostAction, HostCore, HostResponse};
+use driftless_host::{HostAction, HostCore, HostResponse, METADATA_GROUP, Metadata};
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{LinkId, StopReason};
 use std::collections::{BTreeMap, HashMap};
@@ -40,14 +40,14 @@ use tokio::sync::{oneshot, watch};
 ///
 /// # Invariants
 ///
-/// - The directory's member runs as long as the host.
+/// - The metadata group's member runs as long as the host.
 /// - Every other running member has its handle in the view.
 /// - The buffers are empty between two turns.
 pub(super) struct HostConsensus {
     core: HostCore,
     id: NodeId,
     inbox: Arc<HostInbox>,
-    /// The metrics of the disk and the links, which are also those of the directory's member.
+    /// The metrics of the disk and the links, which are also those of the metadata group's member.
     counters: Arc<Counters>,
     clock: Clock,
     workers: Workers,
@@ -73,9 +73,9 @@ pub(super) struct HostConsensus {
 
 /// The ways in which other threads reach the consensus thread.
 pub(super) struct ConsensusHandles {
-    pub(super) directory: Handle<Directory>,
+    pub(super) metadata: Handle<Metadata>,
     pub(super) view: watch::Receiver<View>,
-    /// Reports the end of the host to `directory`.
+    /// Reports the end of the host to `metadata`.
     pub(super) end_sender: EndSender,
 }
 
@@ -88,7 +88,7 @@ enum Next {
 }
 
 impl HostConsensus {
-    /// A host on which only the directory's member runs yet. The links of `dialler` must send to `inbox`.
+    /// A host on which only the metadata group's member runs yet. The links of `dialler` must send to `inbox`.
     pub(super) fn new(
         core: HostCore,
         inbox: Arc<HostInbox>,
@@ -99,14 +99,14 @@ impl HostConsensus {
         clock: Clock,
     ) -> (Self, ConsensusHandles) {
         let counters = workers.counters.clone();
-        let node = core.node(DIRECTORY).expect("a host has a directory");
-        let reader = Box::new(core.directory().clone());
-        let member_inbox = MemberInbox::new(DIRECTORY, &inbox, pending_bytes_max);
+        let node = core.node(METADATA_GROUP).expect("a host is in the metadata group");
+        let reader = Box::new(core.metadata().clone());
+        let member_inbox = MemberInbox::new(METADATA_GROUP, &inbox, pending_bytes_max);
         let (mut member, parts) =
-            RunningMember::new(DIRECTORY, node, reader, member_inbox, counters.clone(), clock);
+            RunningMember::new(METADATA_GROUP, node, reader, member_inbox, counters.clone(), clock);
         let view = watch::Sender::new(View::default());
         let handles = ConsensusHandles {
-            directory: parts.into_handle(),
+            metadata: parts.into_handle(),
             view: view.subscribe(),
             end_sender: member.take_end_sender(),
         };
@@ -120,7 +120,7 @@ impl HostConsensus {
             kinds,
             pending_bytes_max,
             view,
-            members: BTreeMap::from([(DIRECTORY, Box::new(member))]),
+            members: BTreeMap::from([(METADATA_GROUP, Box::new(member))]),
             dialler,
             links: BTreeMap::new(),
             answers: Answers::default(),
@@ -197,7 +197,7 @@ impl HostConsensus {
 
     /// Ends the handles of a member, unless they have ended before.
     fn end_member(&mut self, group: GroupId, outcome: Ended) {
-        assert!(group != DIRECTORY, "the directory's member ends only with the host");
+        assert!(group != METADATA_GROUP, "the metadata group's member ends only with the host");
         if let Some(member) = self.members.remove(&group) {
             member.end(outcome, &mut self.answers);
         }

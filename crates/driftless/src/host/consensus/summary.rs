@@ -1,7 +1,7 @@
 //! Logs the elections of a host in summaries, because thousands of groups can change their leaders at once.
 
 use crate::LEADERSHIP_LOG_TARGET;
-use driftless_host::{DIRECTORY, HostCore};
+use driftless_host::{HostCore, METADATA_GROUP};
 use driftless_node::raft::{GroupId, Role, Time};
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ pub(super) struct Summary {
 
 impl Summary {
     pub(super) fn on_status_changed(&mut self, group: GroupId) {
-        if group != DIRECTORY {
+        if group != METADATA_GROUP {
             self.changed.insert(group);
         }
     }
@@ -34,7 +34,7 @@ impl Summary {
             return;
         }
         self.due_at = None;
-        let id = core.node(DIRECTORY).expect("a host has a directory").raft().id().0;
+        let id = core.node(METADATA_GROUP).expect("a host is in the metadata group").raft().id().0;
         if !core.is_serving() && !self.has_warned_of_start {
             self.has_warned_of_start = true;
             log::warn!(
@@ -44,7 +44,7 @@ impl Summary {
         let changed = std::mem::take(&mut self.changed).len();
         if changed > 0 {
             let nodes: Vec<_> = running
-                .filter(|group| *group != DIRECTORY)
+                .filter(|group| *group != METADATA_GROUP)
                 .filter_map(|group| core.node(group))
                 .collect();
             log::info!(

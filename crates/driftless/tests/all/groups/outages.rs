@@ -13,7 +13,7 @@ async fn hosts_that_restart_without_a_majority_resume_their_groups_but_no_delete
         add(&hosts[0], group, 1).await;
         add(&hosts[1], group, 1).await;
     }
-    // No later entry of the directory carries the commit index of this deletion to the disk.
+    // No later entry of the metadata group carries the commit index of this deletion to the disk.
     hosts[0].delete_group(GroupId(1)).await.unwrap();
     stop_all(hosts).await;
 

@@ -3,7 +3,7 @@
 use super::super::file::BackupFile;
 use super::{Backup, BackupRequest, ChunkId};
 use crate::calls::{HostRequest, HostResponse};
-use crate::directory::{Command, State};
+use crate::metadata::{Command, State};
 use crate::random::Random;
 use driftless_node::SnapshotChunk;
 use driftless_node::log::SnapshotMeta;
@@ -47,16 +47,16 @@ fn respond(
 
 /// Returns the file, and the seconds that the backup took.
 fn back_up(hosts: [Behaviour; 3], random: &mut Random) -> Result<(BackupFile, u64), String> {
-    let mut directory = State::default();
+    let mut metadata = State::default();
     for group in 0..GROUPS {
-        directory.apply(Command::Create(GroupId(group), (0..3).map(NodeId).collect())).unwrap();
+        metadata.apply(Command::Create(GroupId(group), (0..3).map(NodeId).collect())).unwrap();
     }
-    let mut backup = Backup::new(&directory, NodeId(0), 1, &[LEFT_OUT].into());
+    let mut backup = Backup::new(&metadata, NodeId(0), 1, &[LEFT_OUT].into());
     let mut travelling = Vec::new();
     let mut now = 0;
     while !backup.is_complete() {
         assert!(now < 100_000, "{hosts:?}: {}", backup.progress());
-        for request in backup.advance(&directory, Time(now * 1_000_000))? {
+        for request in backup.advance(&metadata, Time(now * 1_000_000))? {
             assert_ne!(request.group, LEFT_OUT);
             let response = respond(hosts[request.to.0 as usize], request, random);
             travelling

@@ -1,7 +1,7 @@
-//! The steps of a leader, against the state of a directory.
+//! The steps of a leader, against the state of the metadata group.
 
 use super::{Duty, LeaderView, next_duty};
-use crate::directory::{Command, State};
+use crate::metadata::{Command, State};
 use driftless_node::raft::{Change, GroupId, Membership, NodeId};
 
 const GROUP: GroupId = GroupId(7);

@@ -2,7 +2,7 @@
 
 use super::{LEADER, report};
 use crate::calls::HostResponse;
-use crate::directory::{Command, DIRECTORY, State};
+use crate::metadata::{Command, METADATA_GROUP, State};
 use crate::random::Random;
 use crate::report::{HostFacts, HostReport, Integrity, MachineRange, MemberState, Running};
 use crate::spread::Hosts;
@@ -15,20 +15,20 @@ const BROKEN: GroupId = GroupId(0);
 
 /// Hosts in three zones. All groups are on the same hosts, and have agreed on version 1.
 struct Cluster {
-    directory: State,
+    metadata: State,
     reports: BTreeMap<u64, Option<HostReport>>,
 }
 
 impl Cluster {
     fn new(hosts: u64, on: &[u64]) -> Self {
         let all: Hosts = (1..=hosts).map(NodeId).collect();
-        let mut directory = State::default();
+        let mut metadata = State::default();
         for group in 0..GROUPS {
-            directory.apply(Command::Create(GroupId(group), ids(on))).unwrap();
+            metadata.apply(Command::Create(GroupId(group), ids(on))).unwrap();
         }
         let mut reports = BTreeMap::new();
         for &host in &all {
-            directory
+            metadata
                 .apply(Command::Register { host, incarnation: 1, client_address: String::new() })
                 .unwrap();
             let good = |group, voters: &Hosts| {
@@ -41,11 +41,13 @@ impl Cluster {
                 agreed: groups.clone().map(|group| (group, 1)).collect(),
                 problems: Vec::new(),
             };
-            let members =
-                groups.map(|group| good(group, &ids(on))).chain([good(DIRECTORY, &all)]).collect();
+            let members = groups
+                .map(|group| good(group, &ids(on)))
+                .chain([good(METADATA_GROUP, &all)])
+                .collect();
             reports.insert(host.0, Some(HostReport { members, facts }));
         }
-        Self { directory, reports }
+        Self { metadata, reports }
     }
 
     fn host(&mut self, host: u64) -> &mut HostReport {
@@ -72,7 +74,7 @@ impl Cluster {
         };
         let mut survey = Survey::default();
         survey.add_round(
-            self.directory.clone(),
+            self.metadata.clone(),
             self.reports.clone().into_iter().map(respond).collect(),
         );
         survey
@@ -90,8 +92,8 @@ fn every_plan_avoids_a_host_only_if_it_is_unfit() {
         // Its program cannot tell which groups it knows.
         |cluster| cluster.host(6).facts.machines.clear(),
         |cluster| _ = cluster.reports.insert(6, None),
-        |cluster| cluster.member(6, DIRECTORY).is_low_on_space = true,
-        |cluster| cluster.directory.apply(Command::Retire(NodeId(6))).unwrap(),
+        |cluster| cluster.member(6, METADATA_GROUP).is_low_on_space = true,
+        |cluster| cluster.metadata.apply(Command::Retire(NodeId(6))).unwrap(),
         |cluster| cluster.host(6).facts.machines[0].groups = 100..200,
         |cluster| cluster.host(6).facts.machines[0].version = 0,
     ];
@@ -215,12 +217,12 @@ fn a_drain_gives_up_a_blocked_group_but_waits_for_a_slow_one() {
 #[test]
 fn a_second_recovery_points_to_the_members_that_the_first_one_has_set_aside() {
     let mut cluster = Cluster::new(5, &[1, 2, 3]);
-    cluster.directory.apply(Command::Recover(BROKEN, NodeId(3), ids(&[3]))).unwrap();
+    cluster.metadata.apply(Command::Recover(BROKEN, NodeId(3), ids(&[3]))).unwrap();
     cluster.reports.insert(3, None);
     for _ in 0..2 {
         let why = cluster.survey().plan_recoveries(None).remove(&BROKEN).unwrap().unwrap_err();
         assert!(why.contains("may remain on hosts 1, 2") && why.contains("recover-hosts"), "{why}");
-        cluster.directory.apply(Command::Recovered(BROKEN).after_recoveries(1)).unwrap();
+        cluster.metadata.apply(Command::Recovered(BROKEN).after_recoveries(1)).unwrap();
     }
 }
 
@@ -228,7 +230,7 @@ fn a_second_recovery_points_to_the_members_that_the_first_one_has_set_aside() {
 fn repeated_rebalancing_fails_for_a_move_whose_new_member_is_down_or_blocked() {
     for is_down in [true, false] {
         let mut cluster = Cluster::new(4, &[1, 2, 3]);
-        cluster.directory.apply(Command::Move(BROKEN, ids(&[2, 3, 4]))).unwrap();
+        cluster.metadata.apply(Command::Move(BROKEN, ids(&[2, 3, 4]))).unwrap();
         let learner = report(BROKEN, NodeId(4), &ids(&[1, 2, 3]), true, &mut Random::new(0));
         cluster.host(4).members.extend(learner);
         cluster.member(4, BROKEN).applied = Index(1);

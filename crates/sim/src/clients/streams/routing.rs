@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::engine::network::{Process, Replica};
-use driftless_host::{DIRECTORY, Reply, host_of};
+use driftless_host::{METADATA_GROUP, Reply, host_of};
 use driftless_node::raft::NodeId;
 use driftless_typed::GroupLookup;
 use std::collections::BTreeMap;
@@ -13,8 +13,8 @@ pub(super) fn client_addresses(
     host: Process,
 ) -> BTreeMap<NodeId, String> {
     let hosts = cluster.running(host).node().members().members.into_keys();
-    let directory = cluster.host(host).core.directory();
-    directory.read(|state| {
+    let metadata = cluster.host(host).core.metadata();
+    metadata.read(|state| {
         hosts.filter_map(|id| Some((id, state.client_address(id)?.to_owned()))).collect()
     })
 }
@@ -22,8 +22,8 @@ pub(super) fn client_addresses(
 /// Looks up a group at a host. After [`GroupLookup::NotCurrent`], waiting may help.
 pub(super) fn look_up(cluster: &mut Cluster<'_>, replica: Replica) -> GroupLookup {
     let Replica { process, group } = replica;
-    if group == DIRECTORY {
-        return GroupLookup::Directory;
+    if group == METADATA_GROUP {
+        return GroupLookup::Metadata;
     }
     if cluster
         .node(replica)
@@ -36,7 +36,7 @@ pub(super) fn look_up(cluster: &mut Cluster<'_>, replica: Replica) -> GroupLooku
         return GroupLookup::NotCurrent;
     }
     let has_started = host.core.node(group).is_some();
-    host.core.directory().read(|state| match state.group(group) {
+    host.core.metadata().read(|state| match state.group(group) {
         Ok(record) if has_started || record.on(process.member).is_none() => {
             let mut hosts = BTreeMap::new();
             for id in record.placed.iter().map(|placement| host_of(placement.member)) {
@@ -47,7 +47,7 @@ pub(super) fn look_up(cluster: &mut Cluster<'_>, replica: Replica) -> GroupLooku
             GroupLookup::Elsewhere { hosts }
         }
         Err(Reply::Deleted) => GroupLookup::NoSuchGroup { why: "the group was deleted".into() },
-        // Clients name only groups that were created, so an unknown group shows an outdated directory.
+        // Clients name only groups that were created, so an unknown group shows outdated metadata.
         Ok(_) | Err(_) => GroupLookup::NotCurrent,
     })
 }

@@ -15,7 +15,7 @@ use crate::random::Random;
 use crate::report::HostSituation;
 use crate::stall::Stall;
 use bytes::{Buf, Bytes, BytesMut};
-use driftless_host::DIRECTORY;
+use driftless_host::METADATA_GROUP;
 use driftless_node::Lineage;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_typed::{
@@ -123,9 +123,9 @@ impl Socket {
         self.streams.iter().find(|(_, stream)| is_meant(stream)).map(|(id, _)| *id)
     }
 
-    /// Opens and closes a stream to the directory, so that the host greets the client.
+    /// Opens and closes a stream to the metadata group, so that the host greets the client.
     pub(super) fn greet(&mut self, cluster: &mut Cluster<'_>) {
-        let id = self.open(DIRECTORY, self.pipes[End::Dialer as usize]);
+        let id = self.open(METADATA_GROUP, self.pipes[End::Dialer as usize]);
         self.write(id, End::Dialer, &[]);
         self.send(cluster, End::Dialer);
     }

@@ -104,12 +104,12 @@ impl Cluster<'_> {
         let id = process.member;
         let mut written = BTreeSet::new();
         for MemberResult { slot, done } in &report.done {
-            if *slot == Slot::DIRECTORY {
+            if *slot == Slot::METADATA {
                 self.note_known_peer(id, done);
             }
             let LogDone::Appended { ticket, .. } = done else { continue };
             written.insert(slot);
-            if *slot == Slot::DIRECTORY {
+            if *slot == Slot::METADATA {
                 self.member(id).durable.acknowledge(*ticket);
             } else {
                 self.hosted.acknowledge(id, *slot, *ticket);

@@ -8,7 +8,7 @@ mod step;
 
 use crate::cluster::host::machine::{NextMachine, SharedMachine};
 use crate::engine::clock::WorldTime;
-use driftless_host::{DIRECTORY, HostCore, LogPort, LogTask};
+use driftless_host::{HostCore, LogPort, LogTask, METADATA_GROUP};
 use driftless_node::raft::GroupId;
 use driftless_node::{Node, RequestToken};
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,7 +52,7 @@ pub(crate) struct HostedMember {
 impl SimHost {
     /// The node of the member of `group`, if that member runs.
     pub(super) fn node(&self, group: GroupId) -> Option<&Node> {
-        let runs = group == DIRECTORY || self.members.contains_key(&group);
+        let runs = group == METADATA_GROUP || self.members.contains_key(&group);
         self.core.node(group).filter(|_| runs)
     }
 }

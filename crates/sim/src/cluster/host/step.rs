@@ -48,16 +48,16 @@ impl Cluster<'_> {
         if let Some((_, first)) = self.hosts().next() {
             let added = self.hosts().filter(|(process, _)| self.committed.contains(process.member));
             let reports = added.map(|(process, host)| (process.member, host.core.report()));
-            survey.add_round(first.core.directory().read(State::clone), reports.collect());
+            survey.add_round(first.core.metadata().read(State::clone), reports.collect());
         }
         survey
     }
 
-    /// The groups in the directory of the first host that runs.
+    /// The groups in the metadata of the first host that runs.
     pub(crate) fn group_records(&self) -> BTreeMap<GroupId, GroupRecord> {
         let Some((_, host)) = self.hosts().next() else { return BTreeMap::new() };
         host.core
-            .directory()
+            .metadata()
             .read(|state| state.groups().map(|(id, record)| (id, record.clone())).collect())
     }
 }

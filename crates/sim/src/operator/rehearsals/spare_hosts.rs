@@ -4,7 +4,7 @@ use crate::property::Check;
 use crate::random::Random;
 use crate::stall::Stall;
 use crate::standalone::{Launch, Standalone, StandaloneHost, failed};
-use driftless_host::{Command, DIRECTORY, HostAction, HostEvent, MemberEvent, Survey};
+use driftless_host::{Command, HostAction, HostEvent, METADATA_GROUP, MemberEvent, Survey};
 use driftless_node::log::Options;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::raft::{GroupId, LogTerms, Moment, NodeId, Time};
@@ -80,7 +80,7 @@ impl SpareHosts {
             command: command.encode(),
             deadline: Time(u64::MAX),
         };
-        self.send(id, DIRECTORY, MemberEvent::Request(request));
+        self.send(id, METADATA_GROUP, MemberEvent::Request(request));
     }
 
     /// Fails the run with the text of `condition`, unless that holds soon.
@@ -124,7 +124,7 @@ impl SpareHosts {
     pub(super) fn survey(&self, ids: &[NodeId]) -> Survey {
         let mut survey = Survey::default();
         let reports = ids.iter().map(|id| (*id, self.hosts[id].process.core.report())).collect();
-        survey.add_round(self.hosts[&ids[0]].process.core.directory().read(Clone::clone), reports);
+        survey.add_round(self.hosts[&ids[0]].process.core.metadata().read(Clone::clone), reports);
         survey
     }
 

@@ -31,7 +31,7 @@ pub struct ConnectionId(pub u64);
 /// An order for the driver of the sockets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SocketOrder {
-    /// Connect to this address. Open and close a stream to the directory, which makes the host greet the client.
+    /// Connect to this address. Open and close a stream to the metadata group, which makes the host greet the client.
     Dial(ConnectionId, String),
     /// End this connection.
     Close(ConnectionId),

@@ -43,7 +43,7 @@ impl KnownHosts {
         &self.given
     }
 
-    /// The caller with which a new client checks that a host answers. Its stream names the directory.
+    /// The caller with which a new client checks that a host answers. Its stream names the metadata group.
     pub fn first_caller(&self) -> Caller {
         Caller::new(self.cluster, self.given.clone()).of_group()
     }

@@ -14,10 +14,10 @@ use std::time::Duration;
 pub enum GroupLookup {
     /// The client has named another cluster.
     OtherCluster,
-    /// The group is the directory, which a new client names to check its connection.
-    Directory,
+    /// The group is the metadata group, which a new client names to check its connection.
+    Metadata,
     /// The host or its member is still starting after [`WAIT`](Self::WAIT). Or the host does not know
-    /// the group, and cannot confirm that its directory is current.
+    /// the group, and cannot confirm that its metadata is current.
     NotCurrent,
     /// The group was never created, or was deleted.
     NoSuchGroup {
@@ -30,7 +30,7 @@ pub enum GroupLookup {
     TypedMember,
     /// This host has no member of the group that can serve.
     Elsewhere {
-        /// The client addresses of the hosts on which the directory has placed the group.
+        /// The client addresses of the hosts on which the metadata group has placed the group.
         hosts: BTreeMap<NodeId, String>,
     },
 }
@@ -55,7 +55,7 @@ pub fn route_stream(this_host: NodeId, group: GroupId, lookup: GroupLookup) -> R
     let refuse = |why: String| refusal_frame(&CallError::Refused(why));
     let answer = match lookup {
         GroupLookup::TypedMember => return Routing::Serve,
-        GroupLookup::Directory => welcome_frame(&Welcome::default()),
+        GroupLookup::Metadata => welcome_frame(&Welcome::default()),
         GroupLookup::Elsewhere { hosts } => redirection(this_host, hosts),
         GroupLookup::NotCurrent => {
             let why = "the host is starting, or reaches no majority of the hosts";
@@ -74,7 +74,7 @@ pub fn route_stream(this_host: NodeId, group: GroupId, lookup: GroupLookup) -> R
 
 /// The answer for [`GroupLookup::Elsewhere`], which sends a client to the other hosts of its group.
 pub fn redirection(this_host: NodeId, mut hosts: BTreeMap<NodeId, String>) -> Vec<u8> {
-    // The directory also lists a member that has failed, or that is not ready yet.
+    // The metadata group also lists a member that has failed, or that is not ready yet.
     hosts.remove(&this_host);
     let members = hosts.into_iter().map(|(host, address)| (host.0, address)).collect();
     welcome_frame(&Welcome { members, is_elsewhere: true, ..Welcome::default() })

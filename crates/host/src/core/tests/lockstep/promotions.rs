@@ -1,7 +1,7 @@
 //! Moves and hand-overs to hosts whose state machines block.
 
 use super::{Hosts, IDS};
-use crate::directory::{Command, DIRECTORY, host_of};
+use crate::metadata::{Command, METADATA_GROUP, host_of};
 use crate::port::HostAction;
 use driftless_node::raft::{GroupId, NodeId, Promotion, Raft, Term};
 
@@ -14,9 +14,9 @@ fn a_move_under_load_ends_once_all_new_members_work_at_the_same_time() {
     for promotion in [Promotion::ByHand, Promotion::All] {
         let mut hosts = Hosts::start(0);
         hosts.host(OLD).core.shared.settings.options.raft.promotion = promotion;
-        hosts.propose(DIRECTORY, Command::Create(GROUP, [OLD].into()).encode());
+        hosts.propose(METADATA_GROUP, Command::Create(GROUP, [OLD].into()).encode());
         hosts.advance_ms(3_000);
-        hosts.propose(DIRECTORY, Command::Move(GROUP, NEW.into()).encode());
+        hosts.propose(METADATA_GROUP, Command::Move(GROUP, NEW.into()).encode());
         for host in NEW {
             hosts.host(host).blocked = Some(Vec::new());
             hosts.run_commands();
@@ -37,7 +37,7 @@ fn a_leader_leaves_followers_that_do_not_serve_only_for_a_successor_that_does() 
     let spare = NodeId(4);
     for has_successor in [false, true] {
         let mut hosts = Hosts::new(&[IDS[0], IDS[1], IDS[2], spare]);
-        hosts.propose(DIRECTORY, Command::Create(GROUP, IDS.into()).encode());
+        hosts.propose(METADATA_GROUP, Command::Create(GROUP, IDS.into()).encode());
         hosts.advance_ms(10_000);
         let leader = hosts.leader_known_to(OLD);
         let mut target: Vec<NodeId> = IDS.into_iter().filter(|id| *id != leader).collect();
@@ -49,7 +49,10 @@ fn a_leader_leaves_followers_that_do_not_serve_only_for_a_successor_that_does() 
         if has_successor {
             target.push(spare);
         }
-        hosts.propose(DIRECTORY, Command::Move(GROUP, target.iter().copied().collect()).encode());
+        hosts.propose(
+            METADATA_GROUP,
+            Command::Move(GROUP, target.iter().copied().collect()).encode(),
+        );
         hosts.advance_ms(10_000);
         let expected = if has_successor { &target[..] } else { &IDS };
         assert_eq!(hosts.voters_known_to(target[0]), expected);
@@ -59,14 +62,14 @@ fn a_leader_leaves_followers_that_do_not_serve_only_for_a_successor_that_does() 
 #[test]
 fn the_preferred_voter_gets_the_leadership_only_while_it_is_fit() {
     let mut hosts = Hosts::start(0);
-    hosts.propose(DIRECTORY, Command::Create(GROUP, IDS.into()).encode());
+    hosts.propose(METADATA_GROUP, Command::Create(GROUP, IDS.into()).encode());
     hosts.advance_ms(10_000);
     let preferred = hosts.leader_known_to(OLD);
     let others: Vec<NodeId> = IDS.into_iter().filter(|id| *id != preferred).collect();
-    hosts.propose(DIRECTORY, Command::Move(GROUP, others.iter().copied().collect()).encode());
+    hosts.propose(METADATA_GROUP, Command::Move(GROUP, others.iter().copied().collect()).encode());
     hosts.advance_ms(10_000);
 
-    hosts.propose(DIRECTORY, Command::Move(GROUP, IDS.into()).encode());
+    hosts.propose(METADATA_GROUP, Command::Move(GROUP, IDS.into()).encode());
     while hosts.voters_known_to(others[0]).len() < IDS.len() {
         hosts.advance_ms(10);
     }

@@ -2,8 +2,8 @@
 
 use super::{Hosts, Work};
 use crate::backup::Salvage;
-use crate::directory::{Command, DIRECTORY};
 use crate::files::Files;
+use crate::metadata::{Command, METADATA_GROUP};
 use crate::survivor::Risk;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Log, Options};
@@ -38,7 +38,7 @@ fn one_of_two_voters_may_have_been_removed() {
     let mut hosts = Hosts::with_group_on(&[1, 2]);
     let disks = hosts.cut_power(&[1]);
     hosts.advance_ms(500);
-    hosts.propose(DIRECTORY, Command::Move(GROUP, [LEADER].into()).encode());
+    hosts.propose(METADATA_GROUP, Command::Move(GROUP, [LEADER].into()).encode());
     hosts.commit_command();
     assert_eq!(recover(disks), Outcome { risk: Risk::MissedChange, has_command: false });
 }
@@ -77,16 +77,16 @@ fn recover(disks: Vec<MemoryDisk>) -> Outcome {
 }
 
 impl Hosts {
-    /// [`LEADER`] leads the group and the directory.
+    /// [`LEADER`] leads the group and the metadata group.
     fn with_group_on(ids: &[u64]) -> Self {
         let mut hosts = Self::new(&HOSTS);
         hosts.advance_ms(10_000);
         hosts.propose(
-            DIRECTORY,
+            METADATA_GROUP,
             Command::Create(GROUP, ids.iter().copied().map(NodeId).collect()).encode(),
         );
         hosts.advance_ms(20_000);
-        for group in [DIRECTORY, GROUP] {
+        for group in [METADATA_GROUP, GROUP] {
             if hosts.raft(LEADER, group).role() != Role::Leader {
                 let transfer = ClientRequest::Transfer {
                     token: RequestToken(0),
@@ -106,7 +106,7 @@ impl Hosts {
 
     fn move_until(&mut self, ids: &[u64], is_reached: impl Fn(&Raft) -> bool) {
         self.propose(
-            DIRECTORY,
+            METADATA_GROUP,
             Command::Move(GROUP, ids.iter().copied().map(NodeId).collect()).encode(),
         );
         for id in HOSTS.into_iter().cycle().take(100_000) {

@@ -1,7 +1,7 @@
 //! How the work of a host depends on the number of hosts. `docs/benchmarks/results.md` has the printed figures.
 
 use super::{Host, Hosts};
-use crate::directory::{Command, DIRECTORY};
+use crate::metadata::{Command, METADATA_GROUP};
 use crate::spread::Spread;
 use driftless_node::raft::{GroupId, NodeId, Zone};
 use std::collections::BTreeSet;
@@ -41,7 +41,7 @@ fn idle_traffic_depends_only_on_the_hosts() {
     println!(
         "48 idle hosts send {all} frames a second; the busiest sends {frames} frames with {bytes} bytes"
     );
-    // Each peer gets a heartbeat on both connections, and one from the leader of the directory.
+    // Each peer gets a heartbeat on both connections, and one from the leader of the metadata group.
     let heartbeats = 1_000_000 / hosts.all[&NodeId(1)].core.shared.heartbeat_interval_us();
     assert!(frames <= (47 * 3 * heartbeats) as f64);
 }
@@ -55,7 +55,7 @@ impl Hosts {
         let mut hosts = Self::new(&ids);
         for group in (0..GROUPS).map(GroupId) {
             hosts.propose(
-                DIRECTORY,
+                METADATA_GROUP,
                 Command::Create(group, spread.choose(BTreeSet::new(), 3, |_| true)).encode(),
             );
         }

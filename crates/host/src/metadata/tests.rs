@@ -1,4 +1,4 @@
-//! Random commands keep the promises of the directory, and survive its encodings.
+//! Random commands keep the promises of the metadata group, and survive its encodings.
 
 use super::{Command, Reply, State, host_of};
 use crate::random::mix;

@@ -384,7 +384,7 @@ fn no_further_sequence_loses_a_write_or_strands_the_operator() {
     run_seeds(10..200);
 }
 
-/// `cargo test -p driftless-member -- --ignored suites::`.
+/// `cargo test -p driftless-data-dir -- --ignored suites::`.
 mod suites {
     #[test]
     #[ignore = "takes several minutes"]

@@ -1,9 +1,9 @@
-//! The commands of the directory, and its replies.
+//! The commands of the metadata group, and its replies.
 
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeSet;
 
-/// A change of the directory.
+/// A change of the metadata group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// A host has started with another disk or another address than before.
@@ -42,7 +42,7 @@ pub enum Command {
     AfterRecoveries(u64, Box<Command>),
 }
 
-/// The newest version of the directory's state machine. Hosts of 0.1.4 have version 0.
+/// The newest version of the metadata group's state machine. Hosts of 0.1.4 have version 0.
 pub const VERSION: u32 = 1;
 
 /// The reply to a [`Command`].

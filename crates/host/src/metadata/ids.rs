@@ -1,9 +1,9 @@
-//! The numbers that identify the directory, hosts and members.
+//! The numbers that identify the metadata group, hosts and members.
 
 use driftless_node::raft::{GroupId, NodeId};
 
-/// The ID of the directory's group.
-pub const DIRECTORY: GroupId = GroupId(u64::MAX);
+/// The ID of the metadata group.
+pub const METADATA_GROUP: GroupId = GroupId(u64::MAX);
 
 /// The highest ID of a host.
 pub const HOST_ID_MAX: u64 = 999_999;
@@ -29,8 +29,8 @@ pub(super) fn first_unremoved_id(host: NodeId, removed: &[NodeId]) -> NodeId {
 pub struct Slot(pub u64);
 
 impl Slot {
-    /// The slot of each host's member of the directory.
-    pub const DIRECTORY: Self = Self(DIRECTORY.0);
+    /// The slot of each host's member of the metadata group.
+    pub const METADATA: Self = Self(METADATA_GROUP.0);
 
     /// The member whose records the log stores as `group`.
     pub(crate) fn from_log(group: GroupId) -> Self {

@@ -1,7 +1,7 @@
-//! The replicated state of the directory, and the effect of each command on it.
+//! The replicated state of the metadata group, and the effect of each command on it.
 
 use super::command::{Command, Reply};
-use super::ids::{DIRECTORY, Slot, first_unremoved_id, host_of};
+use super::ids::{METADATA_GROUP, Slot, first_unremoved_id, host_of};
 use driftless_node::raft::{GroupId, Membership, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -131,7 +131,7 @@ impl GroupRecord {
 }
 
 impl State {
-    /// A directory without groups, in which the IDs of these groups cannot be used.
+    /// Metadata without groups, in which the IDs of these groups cannot be used.
     pub(crate) fn with_deleted(deleted: BTreeSet<GroupId>) -> Self {
         Self { deleted, ..Self::default() }
     }
@@ -236,7 +236,7 @@ impl State {
         if self.retired_among(&hosts).is_some() {
             return Err(Reply::Retired);
         }
-        if id == DIRECTORY || hosts.is_empty() {
+        if id == METADATA_GROUP || hosts.is_empty() {
             return Err(Reply::Unknown);
         }
         // The first member on a host has the ID of that host.

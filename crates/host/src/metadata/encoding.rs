@@ -1,4 +1,4 @@
-//! The commands, replies and snapshots of the directory as bytes (`docs/contributors/log-format.md`).
+//! The commands, replies and snapshots of the metadata group as bytes (`docs/contributors/log-format.md`).
 
 use super::command::{Command, Reply};
 use super::ids::Slot;
@@ -175,7 +175,7 @@ impl State {
             Err(error) => Err(error),
         };
         let offset = (length - reader.remaining()) as u64;
-        state.map_err(|_| RestoreError::Damaged { offset, what: "it is no directory of groups" })
+        state.map_err(|_| RestoreError::Damaged { offset, what: "it is no metadata group" })
     }
 
     fn read(reader: &mut Reader, format: u32) -> Result<Self, DecodeError> {

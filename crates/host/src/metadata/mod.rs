@@ -1,7 +1,7 @@
-//! The directory: a group of all hosts, whose state says which groups exist and where their members are.
+//! The metadata group: a group of all hosts, whose state says which groups exist and where their members are.
 //!
-//! A host creates a member only if the directory has *placed* it there, and erases it only after the
-//! directory has dropped it for good. So no member begins twice with an empty log, no group is
+//! A host creates a member only if the metadata group has *placed* it there, and erases it only after the
+//! metadata group has dropped it for good. So no member begins twice with an empty log, no group is
 //! bootstrapped twice, and a deleted group never returns.
 
 mod command;
@@ -19,13 +19,13 @@ use std::io::{Cursor, Read};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub use command::{Command, Reply, VERSION};
-pub use ids::{DIRECTORY, HOST_ID_MAX, Slot, host_of};
+pub use ids::{HOST_ID_MAX, METADATA_GROUP, Slot, host_of};
 pub(crate) use state::ANY_EXPORT;
 pub use state::{GroupRecord, Move, Placement, Recoveries, State};
 
-/// The state machine of the directory, which is also its own reader.
+/// The state machine of the metadata group, which is also its own reader.
 #[derive(Clone, Debug, Default)]
-pub struct Directory(Arc<Mutex<Replica>>);
+pub struct Metadata(Arc<Mutex<Replica>>);
 
 #[derive(Debug, Default)]
 struct Replica {
@@ -34,7 +34,7 @@ struct Replica {
     changed: BTreeSet<GroupId>,
 }
 
-impl Directory {
+impl Metadata {
     /// Reads the state, as of the last entry that this host has applied.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         read(&self.lock().state)
@@ -63,7 +63,7 @@ impl Replica {
     }
 }
 
-impl StateMachine for Directory {
+impl StateMachine for Metadata {
     type Reader = Self;
 
     fn open(&mut self) -> Durable {
