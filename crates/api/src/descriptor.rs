@@ -8,10 +8,13 @@ pub struct Message {
 
 /// A field of a message.
 pub struct Field {
+    /// The number in the schema.
     pub number: u32,
     /// The name in JSON.
     pub name: &'static str,
+    /// How often it occurs.
     pub label: Label,
+    /// Its type.
     pub kind: Kind,
 }
 
@@ -28,14 +31,19 @@ pub enum Label {
 
 /// The type of a field.
 pub enum Kind {
+    /// A number.
     Scalar(Scalar),
+    /// Text in UTF-8.
     String,
+    /// Bytes, which JSON has in Base64.
     Bytes,
+    /// Another message.
     Message(&'static Message),
 }
 
 /// The types that are encoded as a number of variable length.
 #[derive(Clone, Copy)]
+#[expect(missing_docs, reason = "the names are those of Protobuf")]
 pub enum Scalar {
     Bool,
     Int64,

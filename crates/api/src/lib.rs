@@ -1,5 +1,7 @@
 //! Part of the server: the messages, [client stubs](client) and [table of calls](method) of the etcd v3 API.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! Services, messages and field numbers are etcd's public ones (`etcdserverpb`, `mvccpb`, `authpb`,
 //! `v3lockpb`, `v3electionpb`) and those of `grpc.health.v1`. Fields above 1000 and the service
 //! `driftless.Maintenance` are additions. Byte fields are [`bytes::Bytes`], so decoded messages share
@@ -10,23 +12,18 @@
 
 mod call;
 mod channel;
-#[doc(hidden)]
 pub mod descriptor;
 #[rustfmt::skip]
 mod generated;
 pub mod method;
 
-#[doc(hidden)]
 pub mod error_texts;
-#[doc(hidden)]
 pub mod escape;
 #[cfg(feature = "store")]
-#[doc(hidden)]
 pub mod store;
 
 pub use generated::client;
 pub use generated::messages::*;
-#[doc(hidden)]
 pub use generated::{field, json};
 
 /// From the four fields in their order. `driftless::VersionStatus` converts in this way, so neither

@@ -17,13 +17,11 @@ pub struct Backup {
     /// The last log entry that is included.
     pub last_entry: u64,
     /// The term of that entry.
-    #[doc(hidden)]
     pub last_term: u64,
     /// The number of entries at the end of the write-ahead log that this member did not know to be
     /// committed. They are included, because they may have been acknowledged by others.
     pub uncommitted_entries: u64,
     /// Whether the users are those of an earlier snapshot, and the log does not say if they changed.
-    #[doc(hidden)]
     pub has_unchecked_users: bool,
     /// The members that vote and store no data.
     pub(crate) witnesses: Vec<u64>,
@@ -54,7 +52,6 @@ impl Backup {
     }
 
     /// The approximate size of a snapshot of Driftless with this content.
-    #[doc(hidden)]
     pub fn snapshot_bytes(&self) -> u64 {
         self.store.snapshot_bytes()
     }

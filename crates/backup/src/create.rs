@@ -63,7 +63,6 @@ impl NewCluster {
     }
 
     /// Gives each member the kind that the member with its name has in the backup.
-    #[doc(hidden)]
     pub fn with_kinds_of(mut self, backup: &Backup) -> Result<Self, BackupError> {
         let kind = |old: &Member| Some((self.initial.member(&old.name)?.id, backup.kind_of(old)?));
         self.kinds = backup.members.iter().filter_map(kind).collect();
@@ -135,7 +134,6 @@ impl Backup {
 
     /// Creates a member's files in a directory that was reserved before the backup was read. Also
     /// returns the checksum of the state, which all members need.
-    #[doc(hidden)]
     pub fn create_member_in(
         mut self,
         name: &str,
@@ -163,7 +161,6 @@ impl Backup {
 
     /// Creates the only state of a cluster that continues etcd's: the other members receive it from the
     /// member `id`. Its snapshot has the term after `term`.
-    #[doc(hidden)]
     pub fn continue_cluster(
         &mut self,
         id: u64,

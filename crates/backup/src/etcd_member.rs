@@ -20,7 +20,6 @@ use std::sync::Arc;
 const KNOWN_STORAGE_VERSIONS: [&str; 3] = ["3.5.", "3.6.", "3.7."];
 
 /// The files of a stopped etcd. While this exists, etcd cannot start on them.
-#[doc(hidden)]
 pub struct EtcdMember {
     /// Holds etcd's lock, unless etcd does.
     file: File,

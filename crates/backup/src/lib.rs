@@ -1,5 +1,7 @@
 //! Part of the server: backups in etcd's format, and migration between etcd and Driftless.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! - [`save_snapshot`] saves the state of a running cluster, and a [`BackupDaemon`] records all its
 //!   changes in a [continuous backup](continuous).
 //! - [`Backup`] is the content of a snapshot file, of the data directory of a stopped etcd, or of a
@@ -33,12 +35,10 @@ mod error;
 mod etcd_member;
 mod export;
 mod follow;
-#[doc(hidden)]
 pub mod hand_back;
 mod read_source;
 mod replay;
 mod replay_members;
-#[doc(hidden)]
 pub mod snapshot_stream;
 mod supplement;
 #[cfg(test)]
@@ -49,10 +49,8 @@ pub use copy_error::CopyError;
 pub use create::NewCluster;
 pub use daemon::{BackupDaemon, BackupEvent};
 pub use download::{SavedSnapshot, save_snapshot};
-#[doc(hidden)]
 pub use driftless_data_dir::data_dir::RestoreTarget;
 pub use error::BackupError;
-#[doc(hidden)]
 pub use etcd_member::EtcdMember;
 pub use follow::{FollowEvent, FollowWarning, follow};
 pub use read_source::LoadOptions;

@@ -32,7 +32,6 @@ impl Backup {
     }
 
     /// Reads a snapshot file, with the temporary file in `values_directory`.
-    #[doc(hidden)]
     pub fn of_snapshot_in(
         path: &Path,
         options: &LoadOptions,
@@ -75,7 +74,6 @@ impl Backup {
     }
 
     /// Reads only the users and roles of a snapshot file, whose checksum was verified.
-    #[doc(hidden)]
     pub fn users_of_snapshot(path: &Path) -> Result<AuthTable, BackupError> {
         DatabaseFile::unverified(path)?.users()
     }
@@ -87,7 +85,6 @@ impl Backup {
     }
 
     /// Reads the data directory of a stopped etcd, with the temporary file in `values_directory`.
-    #[doc(hidden)]
     pub fn of_data_directory_in(
         directory: &Path,
         options: &LoadOptions,

@@ -52,6 +52,7 @@ pub enum StreamError {
 }
 
 impl SnapshotPlan {
+    /// The snapshot file with this history and these members.
     pub fn new(history: History, cluster: &ClusterData) -> Result<Self, StreamError> {
         let small_buckets = small_buckets(&history, cluster);
         Self::with_buckets(history, small_buckets)

@@ -1,5 +1,7 @@
 //! Part of the server: the load generator of `driftless bench`.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! The load runs on one thread. It is either the [`kubernetes`] workload, or clients in a closed loop,
 //! each of which sends its next request after the reply to the previous request. Unlike the command,
 //! this package is optimised in every release build.

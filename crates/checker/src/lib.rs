@@ -1,5 +1,7 @@
 //! Part of the simulator: a model checker for the Raft algorithm.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! The checker visits every state that a small cluster can reach within given bounds, and checks the
 //! invariants. The lesson "Watch Raft decide" uses it too, so that a visitor can break a rule.
 //!

@@ -7,10 +7,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use clap::Args;
-use driftless_sim::campaign::{Verdict, WORLDS_TO_MEET_ALL};
-use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, fault_count, missing_on_hosts, on_hosts};
+use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, WORLDS_TO_MEET_ALL};
 use driftless_sim::plan::Sabotage;
-use driftless_sim::{Campaign, Progress, Scenario};
+use driftless_sim::{Campaign, Progress, Scenario, Verdict};
 use driftless_workload::{SimRecorder, shrink};
 use std::io::{IsTerminal, Write};
 use std::net::SocketAddr;
@@ -97,7 +96,7 @@ impl SimArguments {
     /// Applies `--mutation` and `--hosts`.
     fn adapt(&self, mut scenario: Scenario) -> Scenario {
         scenario.plan.sabotage = self.mutation;
-        if self.hosts { on_hosts(scenario) } else { scenario }
+        if self.hosts { scenario.on_hosts() } else { scenario }
     }
 
     /// The command that repeats the run of `seed`, with all of its faults.
@@ -143,9 +142,9 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
     let mut scenario = arguments.adapt(Scenario::draw(seed));
     let mut command = arguments.command(seed);
     if let Some(faults) = &arguments.faults {
-        let all = fault_count(&scenario);
+        let all = scenario.fault_count();
         scenario = scenario.with_faults(faults);
-        let used = fault_count(&scenario);
+        let used = scenario.fault_count();
         print(&format!("the run uses {used} of {all} faults, whose numbers begin at 0\n\n"))?;
         command = format!("{command} --faults {}", numbers(faults));
     } else if arguments.shrink {
@@ -156,7 +155,7 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
                     "the run fails with {} of {} faults ({} runs tried); repeat with:\n  \
                      {command}\n\n",
                     shrunk.faults.len(),
-                    fault_count(&scenario),
+                    scenario.fault_count(),
                     shrunk.tried,
                 ))?;
                 scenario = scenario.with_faults(&shrunk.faults);
@@ -223,7 +222,7 @@ fn run_campaign(arguments: &SimArguments) -> Result<bool, Failure> {
     let must_meet_all =
         arguments.seeds >= WORLDS_TO_MEET_ALL && !DEFAULT_OPTIONS_SEEDS.contains(&arguments.from);
     let missing = if arguments.hosts && must_meet_all {
-        missing_on_hosts(&verdict.report)
+        verdict.report.missing_on_hosts()
     } else {
         verdict.missing.iter().map(|situation| situation.text()).collect()
     };
@@ -282,7 +281,7 @@ fn smaller(scenario: &Scenario, command: &str) -> Result<(), Failure> {
         "  smaller: {command} --faults {}   ({} of {} faults)\n",
         numbers(&shrunk.faults),
         shrunk.faults.len(),
-        fault_count(scenario)
+        scenario.fault_count()
     ))
 }
 

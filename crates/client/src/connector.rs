@@ -91,7 +91,6 @@ impl Connector {
     }
 
     /// Connects to a member.
-    #[doc(hidden)]
     pub async fn open(&self, endpoint: &Endpoint) -> io::Result<Stream<TcpStream>> {
         self.secure(dial(endpoint.as_str()).await?, endpoint).await
     }
@@ -116,7 +115,6 @@ impl Connector {
     }
 
     /// Connects to a member for gRPC calls, and authenticates the user.
-    #[doc(hidden)]
     pub fn connect<'a>(
         &'a self,
         endpoint: &'a Endpoint,
@@ -128,7 +126,6 @@ impl Connector {
     }
 
     /// Authenticates the user, for calls on a connection from [`Self::open`].
-    #[doc(hidden)]
     pub fn log_in<'a>(&'a self, endpoint: &'a Endpoint, within: Duration) -> Connecting<'a, Login> {
         Box::pin(async move {
             let Some(credentials) = &self.credentials else { return Ok(Login::Anonymous) };

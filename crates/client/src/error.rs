@@ -55,13 +55,13 @@ impl Error {
         )
     }
 
-    #[doc(hidden)]
+    /// The member at `endpoint` has answered with the error `status`.
     pub fn refused(operation: &str, endpoint: &Endpoint, status: Status) -> Self {
         let (operation, endpoint) = (operation.to_owned(), endpoint.clone());
         Self::Refused { operation, endpoint, status: Box::new(status) }
     }
 
-    #[doc(hidden)]
+    /// None of the members in `tried` has answered.
     pub fn unreachable(operation: &str, tried: Vec<(&Endpoint, NoAnswer)>) -> Self {
         let tried = tried.into_iter().map(|(endpoint, reason)| (endpoint.clone(), reason));
         Self::Unreachable { operation: operation.to_owned(), tried: tried.collect() }

@@ -1,5 +1,7 @@
 //! Part of the server: a client for Driftless and etcd, with failover between members.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! A [`Cluster`] repeats a read until a member answers, and sends a write only once. [`Revisions`] is a
 //! watch without gaps, and a [`LeaseSession`] keeps a lease alive. The messages and the stubs of the
 //! calls are in [`api`]. The `driftless` command and its tools use this client.
@@ -39,7 +41,6 @@ mod member_sessions;
 mod no_answer;
 mod page;
 mod revisions;
-#[doc(hidden)]
 pub mod scrape;
 mod status;
 mod wire;
@@ -55,7 +56,6 @@ pub use lease::LeaseSession;
 pub use no_answer::{NoAnswer, are_all_refused};
 pub use revisions::{RevisionEvents, Revisions, RevisionsError};
 pub use wire::Wire;
-#[doc(hidden)]
 pub use {
     cluster::{Candidate, Candidates},
     connector::{accepts_connections, connect},

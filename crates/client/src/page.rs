@@ -10,7 +10,6 @@ const PAGE_BYTES_MAX: usize = 4 << 20;
 impl Connector {
     /// The body of a page; `None` if the member has no such page. `connected` is called when the machine
     /// of the member has accepted the connection. There is no timeout.
-    #[doc(hidden)]
     pub async fn page(
         &self,
         endpoint: &Endpoint,

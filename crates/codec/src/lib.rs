@@ -1,5 +1,7 @@
 //! Part of the library: the encoding of peer frames and log records.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! Formats are versioned. Every length is checked before it is used, or memory is allocated for it.
 
 #![forbid(unsafe_code)]

@@ -104,7 +104,6 @@ pub enum ConfigError {
 
 impl ConfigError {
     /// Adds the configuration file to the error, if the options are from one.
-    #[doc(hidden)]
     #[must_use]
     pub fn in_file(self, path: Option<&str>) -> Self {
         match path {

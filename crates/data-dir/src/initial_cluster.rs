@@ -29,7 +29,6 @@ pub struct InitialMember {
 impl InitialCluster {
     /// Parses `name=url,name=url,...`. A member with several URLs is listed once for each URL.
     /// Spaces and empty elements are ignored.
-    #[doc(hidden)]
     pub fn parse(text: &str, token: &str) -> Result<Self, ConfigError> {
         const NAME: &str = "initial-cluster";
         let mut members: Vec<(String, Vec<Url>)> = Vec::new();
@@ -61,7 +60,6 @@ impl InitialCluster {
 
     /// The cluster from the options `--initial-cluster`, `--initial-cluster-token` and
     /// `--initial-advertise-peer-urls` of the member with this name.
-    #[doc(hidden)]
     pub fn for_member(
         name: &str,
         members: &str,
@@ -74,7 +72,6 @@ impl InitialCluster {
     }
 
     /// A cluster with a single member.
-    #[doc(hidden)]
     pub fn of_one(name: &str, peer_urls: Vec<Url>, token: &str) -> Self {
         Self::of(vec![(name.to_owned(), peer_urls)], token)
     }
@@ -89,7 +86,6 @@ impl InitialCluster {
     }
 
     /// A cluster whose members have IDs already.
-    #[doc(hidden)]
     pub fn of_members(mut members: Vec<InitialMember>) -> Self {
         members.sort_by_key(|member| member.id);
         let mut hash = Sha1::new();
@@ -105,7 +101,6 @@ impl InitialCluster {
     }
 
     /// Checks that the cluster contains this member, with the peer URLs that it advertises.
-    #[doc(hidden)]
     pub fn check_self(&self, name: &str, advertised: Option<&str>) -> Result<(), ConfigError> {
         let Some(member) = self.member(name) else {
             let known: Vec<&str> = self.members.iter().map(|m| m.name.as_str()).collect();

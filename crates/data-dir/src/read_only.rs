@@ -1,6 +1,6 @@
 //! Checks the log in a data directory without changing it, while the member is stopped.
 
-use driftless::RealDisk;
+use driftless::internal::RealDisk;
 use driftless_node::log::{Disk, DiskFile, Log, OpenError, VerifyReport, verify};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;

@@ -1,8 +1,9 @@
 //! [`StoppedMember`]: the log and the store of a member that does not run.
 
 use crate::value_file;
+use driftless::internal::RealDisk;
 use driftless::raft::{HardState, Index, Membership, Position};
-use driftless::{Members, OpenError, RealDisk};
+use driftless::{Members, OpenError};
 use driftless_kv::{Command, Reader, Store};
 use driftless_node::codec::Entry;
 use driftless_node::log::{Identity, Log, Opened, Options, Recovered, SnapshotStore};

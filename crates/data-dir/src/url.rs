@@ -63,13 +63,11 @@ impl Url {
     }
 
     /// The host name or IP address, with brackets around an IPv6 address.
-    #[doc(hidden)]
     pub fn host_name(&self) -> &str {
         self.host.strip_prefix(HTTPS).unwrap_or(&self.host)
     }
 
     /// A copy of this URL with another host name.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_host_name(&self, name: &str) -> Self {
         let scheme = if self.is_tls() { HTTPS } else { "" };
@@ -81,20 +79,17 @@ impl Url {
     }
 
     /// Whether both URLs have the same scheme, host and port. Their spelling is ignored.
-    #[doc(hidden)]
     pub fn is_same(&self, other: &Self) -> bool {
         share_address([self.to_string()], [other.to_string()])
     }
 
     /// Whether the host is `0.0.0.0` or `[::]`, which means all addresses of a machine. Other
     /// machines cannot connect to it.
-    #[doc(hidden)]
     pub fn is_unspecified(&self) -> bool {
         ip_address(self.host_name()).is_some_and(|(ip, _)| ip.is_unspecified())
     }
 
     /// Whether only this machine can connect to the address.
-    #[doc(hidden)]
     pub fn is_loopback(&self) -> bool {
         let host = self.host_name();
         ip_address(host).map_or(host.eq_ignore_ascii_case("localhost"), |(ip, _)| ip.is_loopback())
@@ -103,7 +98,6 @@ impl Url {
 
 impl Endpoint {
     /// Reads one URL given for the option `name`.
-    #[doc(hidden)]
     pub fn parse(name: &'static str, text: &str) -> Result<Self, ConfigError> {
         let text = text.trim();
         let bad = |why: &'static str| ConfigError::BadUrl { name, url: text.to_owned(), why };
@@ -141,7 +135,6 @@ impl Endpoint {
     }
 
     /// Parses a list in the same way as [`Url::parse_list`].
-    #[doc(hidden)]
     pub fn parse_list(name: &'static str, text: &str) -> Result<Vec<Self>, ConfigError> {
         list(name, text, Self::parse)
     }

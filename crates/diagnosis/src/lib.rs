@@ -1,5 +1,7 @@
 //! Part of the server: the diagnosis of a cluster, from the facts that its members report.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! Each member measures [`Facts`] about itself. An observer, which is a member or `driftless status`,
 //! collects them as a list of [`Member`]s, and [`judge()`] derives the [`Verdict`]. There is no I/O and
 //! no clock here. The JSON of these types is the page `/status` of a member.

@@ -95,7 +95,7 @@
 //! |---|---|---|
 //! | Configure a member | [`Builder`] | [`ClusterId`], [`NodeOptions`], [`LogOptions`], [`Zone`] |
 //! | Learn why a member has failed | [`StartError`], [`NodeFailure`] | [`SettingError`], [`OpenError`], [`StopReason`] |
-//! | Add and remove members | [`Builder::join_through`], [`Handle::leave`] | [`Members`], [`MemberChange`], [`JoinError`], [`lookup`] |
+//! | Add and remove members | [`Builder::join_through`], [`Handle::leave`] | [`Members`], [`MemberChange`], [`JoinError`] |
 //! | Monitor a member | [`Handle::status`], [`Handle::prometheus`] | [`Status`], [`Metrics`], [`Follower`], [`Report`], [`Election`], [`FullDisks`], [`Comparison`] |
 //! | Back up and restore | [`Handle::export`], [`Builder::start_from`] | [`restore_member`], [`SnapshotError`] |
 //! | Recover from a lost majority | [`recover`] | [`Recovered`], [`RecoverError`] |
@@ -163,22 +163,17 @@ pub use builder::Builder;
 pub use bytes::Bytes;
 pub use cluster_id::ClusterId;
 pub use consensus::leadership::Follower;
-#[doc(hidden)]
-pub use consensus::wait_history::{WaitHistory, WaitTimes};
 #[doc(inline)]
 pub use driftless_host::Health;
 pub use driftless_host::MovePlan;
 pub use driftless_node::StartError as NodeStartError;
-#[doc(hidden)]
-pub use driftless_node::Wait;
-pub use driftless_node::codec::frame::HelloRefusal;
 pub use driftless_node::codec::{Version, Versions};
 pub use driftless_node::log::{OpenError, Options as LogOptions};
 pub use driftless_node::raft::{GroupId, NodeId, Position, Role, Zone};
 pub use driftless_node::{
-    Comparison, Election, FrameFault, FullDisks, LinkId, Member, MemberChange, MemberKind, Members,
-    NoSurvivor, NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status,
-    StopReason, VersionStatus, machine, raft,
+    Comparison, Election, FullDisks, Member, MemberChange, MemberKind, Members, NoSurvivor,
+    NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status, StopReason,
+    VersionStatus, machine, raft,
 };
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
@@ -190,32 +185,16 @@ pub use error::{NodeFailure, StartError};
 pub use handle::{Applied, Handle};
 pub use host::{GroupError, Groups, Host, HostClient, LocalHosts};
 pub use inbox::RequestHandler;
-#[doc(hidden)]
-pub use links::contact::{DialFailure, PeerContact};
 pub use local::LocalCluster;
 pub use metrics::{Histogram, Metrics, PeerMetrics};
-#[doc(hidden)]
-pub use net::failure_log::FailureLog;
-#[doc(hidden)]
-pub use net::listen::Binder;
-#[cfg(feature = "tls")]
-pub use net::lookup::lookup_with_tls;
-pub use net::lookup::{LookupError, LookupResult, lookup};
+pub use net::lookup::LookupError;
 pub use operations::join::JoinError;
 pub use operations::readiness::NotReady;
 pub use operations::snapshots::SnapshotError;
 pub use running::Running;
-#[doc(hidden)]
-pub use storage::disk::{RealDisk, RealFile};
 pub use storage::export_file::ExportFileError;
-#[doc(hidden)]
-pub use storage::owner_of;
 pub use storage::recover::{RecoverError, recover};
-#[doc(hidden)]
-pub use storage::restore::Restoring;
 pub use storage::restore::{RestoreMemberError, restore_member};
-#[doc(hidden)]
-pub use system::bind_unix;
 pub use typed::client::Client;
 pub use typed::options::ClientPort;
 pub use typed::subscription::{Notice, Subscription};
@@ -226,11 +205,24 @@ pub mod internal {
     pub use crate::admin::client::{ask, export};
     pub use crate::admin::marks::{mark_as_replacement, mark_for_restore};
     pub use crate::admin::protocol::{AdminError, Request};
+    pub use crate::consensus::wait_history::{WaitHistory, WaitTimes};
     pub use crate::host::recover_hosts;
+    pub use crate::links::contact::{DialFailure, PeerContact};
     pub use crate::metrics_text::MetricsText;
-    pub use crate::operations::leave::successors;
+    pub use crate::net::failure_log::FailureLog;
+    pub use crate::net::listen::Binder;
+    #[cfg(feature = "tls")]
+    pub use crate::net::lookup::lookup_with_tls;
+    pub use crate::net::lookup::{LookupResult, lookup};
     pub use crate::storage::disk::create_directory;
+    pub use crate::storage::disk::{RealDisk, RealFile};
+    pub use crate::storage::owner_of;
+    pub use crate::storage::restore::Restoring;
     pub use crate::storage::whole_file::write_durably;
+    pub use crate::system::bind_unix;
+    pub use driftless_node::Wait;
+    pub use driftless_node::codec::frame::HelloRefusal;
+    pub use driftless_node::{FrameFault, LinkId};
 }
 
 /// The log target of changes of the leader.

@@ -442,7 +442,6 @@ pub fn cluster_id_entry(cluster_id: u64, members: &[Member]) -> Entry {
 }
 
 /// The oldest version of etcd that can use the database. `None` before etcd 3.6.
-#[doc(hidden)]
 pub fn storage_version(database: &Database<impl ReadAt>) -> Result<Option<String>, SchemaError> {
     let meta = database.bucket(META)?.ok_or(SchemaError::NoBucket(META))?;
     Ok(meta.get(STORAGE_VERSION.as_bytes())?.map(|it| String::from_utf8_lossy(&it).into_owned()))

@@ -1,5 +1,6 @@
-//! Part of the library: the state that the groups of one process share. All items of this package are
-//! internal, and may change in any version. Applications use `driftless::Host`.
+//! Part of the library: the state that the groups of one process share. Applications use `driftless::Host`.
+//!
+//! This crate is internal: its items may change in any version.
 //!
 //! A *host* is a process with members of many groups. Its `HostCore` has a [`Node`](driftless_node::Node)
 //! for each of its members. Like a node, it takes events and returns actions, and has no threads, sockets

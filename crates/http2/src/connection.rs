@@ -292,7 +292,6 @@ impl<F: RequestFields> Connection<F> {
 
     /// An estimate of the memory that grows with what the peer sends, or does not read. This looks at
     /// every stream.
-    #[doc(hidden)]
     pub fn held_bytes(&self) -> usize {
         let header_block = self.header_block.as_ref().map_or(0, |block| block.bytes.capacity());
         header_block + self.streams.held_bytes() + self.output.capacity()

@@ -1,5 +1,7 @@
 //! Part of the server: HTTP/2 and gRPC framing, without I/O.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! [`Connection`] is the server side of an HTTP/2 connection as a state machine: input becomes events,
 //! responses become output. It knows no socket, runtime or clock. [`grpc`] parses and writes the
 //! framing of gRPC.
@@ -53,7 +55,6 @@ mod connection;
 mod flow_control;
 mod frame;
 pub mod grpc;
-#[doc(hidden)]
 pub mod hpack;
 mod output;
 mod receive;
@@ -69,6 +70,5 @@ pub use connection::{Connection, ConnectionError, Event, Limits};
 pub use frame::ErrorCode;
 pub use request::{HttpMethod, RequestFields, RequestHead};
 pub use streams::{ResponseEnd, StreamKey};
-#[doc(hidden)]
 pub use wake::{CallWaker, WokenCalls};
 pub use window_budget::WindowBudget;

@@ -63,7 +63,6 @@ impl StoreBuilder {
 
     /// Like [`Store::evict_values_to`], for the builder and its store. The builder moves the values
     /// itself.
-    #[doc(hidden)]
     pub fn evict_values_to(&mut self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
         self.eviction = Some(Eviction { storage, resident_bytes_max });
     }
@@ -183,7 +182,6 @@ impl StoreBuilder {
 
     /// Removes the order in which leases were granted and users were changed from a store that is not
     /// replicated yet. It then equals a store that was built with the same content.
-    #[doc(hidden)]
     pub fn normalize(store: &mut Store) {
         let reader = store.reader();
         let mut state = reader.shared().state.write();

@@ -271,7 +271,6 @@ pub enum Command {
     Standby(StandbyCommand),
     /// Raises or disarms an alarm. Propose it only after the members have agreed on version 4 of the
     /// store.
-    #[doc(hidden)]
     Alarm {
         /// The alarm.
         alarm: Alarm,

@@ -116,7 +116,6 @@ impl Scan {
 
 impl Reader {
     /// Reads the whole content, as of now.
-    #[doc(hidden)]
     pub fn history(&self) -> History {
         let shared = Arc::clone(self.shared());
         let state = shared.state.read();

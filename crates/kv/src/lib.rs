@@ -1,5 +1,7 @@
 //! Part of the server: a multi-version key-value state machine with the semantics of etcd.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! Each write creates a revision. All versions of a key are kept until they are compacted, and
 //! can be read at any revision. Requests and responses have etcd's fields, so an etcd server
 //! is a thin layer over this crate. The crate does not use sockets, clocks or consensus: an
@@ -70,7 +72,6 @@ mod reply;
 mod restore;
 mod shared;
 mod snapshot;
-#[doc(hidden)]
 pub mod standby;
 mod store;
 mod unloaded;
@@ -95,7 +96,6 @@ pub use shared::RevisionHook;
 pub use watch::{Compacted, Events, Follower, RevisionEvents};
 
 // For the server and its backups.
-#[doc(hidden)]
 pub use {
     alarm::{Alarm, AlarmKind},
     builder::{BuildError, StoreBuilder},

@@ -59,7 +59,6 @@ pub struct Store {
 
 impl Store {
     /// The first bytes of its snapshots.
-    #[doc(hidden)]
     pub const SNAPSHOT_MAGIC: &[u8] = &crate::snapshot::MAGIC;
 
     /// An empty store, at revision 1.
@@ -69,7 +68,6 @@ impl Store {
 
     /// An empty store with another segment size than the default of 1 MiB, which is also the
     /// maximum. For tests: small segments are released more often.
-    #[doc(hidden)]
     pub fn with_segment_bytes(segment_bytes: usize) -> Self {
         let shared = Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes));
         Self { shared, batch_timer: None, record_bytes: AtomicU64::new(0) }
@@ -82,7 +80,6 @@ impl Store {
     }
 
     /// Calls `hook` after each batch, with its duration by `clock` and the number of its commands.
-    #[doc(hidden)]
     pub fn time_batches(
         &mut self,
         clock: impl Fn() -> Duration + Send + Sync + 'static,
@@ -99,7 +96,6 @@ impl Store {
 
     /// Keeps only the newest `resident_bytes_max` of values in memory, and older ones in `storage`.
     /// Only the first call has an effect.
-    #[doc(hidden)]
     pub fn evict_values_to(&self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
         self.shared.eviction.get_or_init(|| Eviction { storage, resident_bytes_max });
     }

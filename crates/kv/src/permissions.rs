@@ -102,7 +102,6 @@ impl Reader {
     /// Whether etcd executes a put, a deletion or a transaction for this user. Used to apply its log.
     ///
     /// This store refuses more: it also hides from the user which keys exist.
-    #[doc(hidden)]
     pub fn may_write_in_etcd(&self, command: &Command) -> bool {
         let state = self.shared().state.read();
         let rights = state.rights(self.caller());

@@ -151,7 +151,6 @@ impl Reader {
     /// so it must be short, and must not use the store. `None` if the request has a `range_end`, or if it
     /// would have to wait for an evicted value.
     #[inline]
-    #[doc(hidden)]
     pub fn point_if_cached<R>(
         &self,
         request: &RangeRequest,
@@ -200,7 +199,6 @@ impl Reader {
     }
 
     /// Whether these ranges together read at most `keys_max` keys, where each 2 KiB count as one more.
-    #[doc(hidden)]
     pub fn reads_at_most<'r>(
         &self,
         ranges: impl IntoIterator<Item = &'r RangeRequest>,
@@ -210,7 +208,6 @@ impl Reader {
     }
 
     /// Reads a range in parts of about `part_bytes`, all at one revision. See [`RangeParts`].
-    #[doc(hidden)]
     pub fn range_parts<'a>(&self, request: &'a RangeRequest, part_bytes: usize) -> RangeParts<'a> {
         let caller = self.caller.clone();
         RangeParts::new(Arc::clone(&self.shared), caller, request, part_bytes)
@@ -292,7 +289,6 @@ impl Reader {
     }
 
     /// Whether the store is a standby of another one, and how much it has of that.
-    #[doc(hidden)]
     pub fn standby_status(&self) -> StandbyStatus {
         self.shared.state.read().standby_status()
     }
@@ -303,7 +299,6 @@ impl Reader {
     }
 
     /// The operations of the commands that this process has applied.
-    #[doc(hidden)]
     pub fn operations(&self) -> crate::Operations {
         self.shared.state.read().operations
     }
@@ -322,7 +317,6 @@ impl Reader {
     }
 
     /// About how much a compaction of all history would free.
-    #[doc(hidden)]
     pub fn history_bytes(&self) -> u64 {
         /// The usual size of a record besides its key and value.
         const HEAD_BYTES: usize = 12;
@@ -332,7 +326,6 @@ impl Reader {
     }
 
     /// The alarms that clients have raised.
-    #[doc(hidden)]
     pub fn alarms(&self) -> Vec<Alarm> {
         self.shared().state.read().alarms.iter().copied().collect()
     }
@@ -354,7 +347,6 @@ impl Reader {
     }
 
     /// Reads events like [`Self::events`], without waiting for evicted values.
-    #[doc(hidden)]
     pub fn events_unloaded(
         &self,
         from_revision: i64,
@@ -370,7 +362,6 @@ impl Reader {
 
     /// Reads the events of one range of keys, without waiting for evicted values. A call is short, so
     /// it may return no events although some follow.
-    #[doc(hidden)]
     pub fn range_events_unloaded(
         &self,
         key: &[u8],
@@ -394,7 +385,6 @@ impl Reader {
     }
 
     /// Reads [`Self::prev_kv`] for several events, without waiting for evicted values.
-    #[doc(hidden)]
     pub fn prev_kvs_unloaded<'a>(
         &self,
         events: impl IntoIterator<Item = &'a Event>,

@@ -105,7 +105,6 @@ pub enum Response {
     /// To [`crate::Command::Standby`]: the state afterwards.
     Standby(StandbyStatus),
     /// To [`crate::Command::Alarm`].
-    #[doc(hidden)]
     Alarm {
         /// Whether the alarm was raised before.
         was_raised: bool,

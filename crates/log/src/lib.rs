@@ -1,5 +1,7 @@
 //! Part of the library: the durable log of a node.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! One set of segment files serves many groups, and all waiting records share one write and one sync.
 //! Snapshots are separate files.
 //!
@@ -8,13 +10,10 @@
 
 #![forbid(unsafe_code)]
 
-#[doc(hidden)]
 pub mod api;
 mod cluster;
 mod compact;
-#[doc(hidden)]
 pub mod disk;
-#[doc(hidden)]
 pub mod error;
 mod group;
 mod identity;
@@ -41,7 +40,6 @@ pub mod verify;
 
 pub use api::*;
 pub use disk::{Disk, DiskFile};
-#[doc(hidden)]
 pub use driftless_codec as codec;
 pub use error::{AppendError, Damage, OpenError, ReadError};
 pub use log::Log;

@@ -1,5 +1,7 @@
 //! Part of the library: the trait of a deterministic state machine, which users implement.
 //!
+//! This crate is internal. Applications use its items as `driftless::machine`.
+//!
 //! The trait supports state machines with their own disk. A state machine in memory returns
 //! `Durable::default()` from [`StateMachine::open`], and is restored from the newest snapshot
 //! and the log.
@@ -214,7 +216,6 @@ pub trait StateMachine: Send + 'static {
     }
 
     /// Whether the state machine implements [`StateMachine::use_later_ticks`]. Otherwise, each tick begins a batch.
-    #[doc(hidden)]
     fn takes_later_ticks(&self) -> bool {
         false
     }
@@ -222,7 +223,6 @@ pub trait StateMachine: Send + 'static {
     /// The next batch has these ticks after its first entry, each with the number of commands before it. A batch
     /// that ends early must not apply the ticks after its last applied command. For a failure in one of these ticks,
     /// [`Failure::command`] is the number of commands plus the index of the tick.
-    #[doc(hidden)]
     fn use_later_ticks(&mut self, ticks: Vec<(usize, Tick)>) {
         let _ = ticks;
     }
@@ -262,13 +262,11 @@ pub trait StateMachine: Send + 'static {
     /// A command that must precede all others, until the initial command of some member was
     /// applied. The member proposes it, and its own commands and reads wait until this returns
     /// `None`.
-    #[doc(hidden)]
     fn initial_command(&self) -> Option<Bytes> {
         None
     }
 
     /// Whether the application may propose any bytes. Otherwise, a wrapper encodes and checks commands.
-    #[doc(hidden)]
     fn takes_any_bytes() -> bool
     where
         Self: Sized,

@@ -1,5 +1,7 @@
 //! Part of the library: one Raft member as deterministic code.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! [`Node`] combines the Raft algorithm, the log, the state machine, client sessions, snapshots,
 //! request forwarding and the peer handshake. It is driven by events: it takes an [`Event`] and
 //! returns [`Action`]s. It uses no threads, sockets, clocks or files of its own, and never blocks.
@@ -32,7 +34,6 @@ mod apply;
 mod comparison;
 mod envelope;
 mod membership;
-#[doc(hidden)]
 pub mod node;
 mod peers;
 pub mod port;
@@ -44,11 +45,9 @@ mod storage;
 mod timekeeper;
 
 pub use apply::portable::{ContinuedLog, PortableEntry};
-#[doc(hidden)]
 pub use apply::replay::Replay;
 pub use apply::restored_state::add_removed;
 pub use apply::restored_state::{RestoredState, restored_state, restored_state_of};
-#[doc(hidden)]
 pub use apply::restored_state::{continued_state, versions_in};
 pub use comparison::{Comparison, ComparisonDone, ComparisonJob};
 pub use driftless_codec as codec;
@@ -67,13 +66,11 @@ pub use peers::cluster::Lineage;
 pub use port::*;
 pub use snapshots::snapshot_port::SnapshotPort;
 pub use snapshots::snapshot_port::read_sidecar;
-#[doc(hidden)]
 pub use storage::cache::CachedEntries;
 pub use storage::log_port::run_log_jobs;
 pub use storage::log_space::record_bytes;
 pub use storage::log_space::{FreesSpace, FullDisks};
 pub use storage::memory_log::MemoryLog;
-#[doc(hidden)]
 pub use storage::payloads::Payloads;
 pub use storage::recovery::cluster_after_recovery;
 pub use storage::recovery::{NoSurvivor, Recovered, recovery};

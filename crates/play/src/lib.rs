@@ -1,5 +1,7 @@
 //! Part of the simulator: the engine of the lesson "Watch Raft decide".
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! The engine evaluates a run of a Raft cluster, and returns every step of it, with the reason, the rule
 //! of the paper and the line of code behind each decision.
 //!

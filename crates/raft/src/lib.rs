@@ -10,6 +10,8 @@
 //! To replicate an application, use the crate `driftless`, which is a complete driver. Its tutorial
 //! is `docs/library/guide.md` in the repository. To learn Raft, read `docs/learners/raft.md`.
 //!
+//! Later versions keep the items that `docs/library/capabilities.md` names. All other items may change in any version.
+//!
 //! # Example: an election
 //!
 //! ```

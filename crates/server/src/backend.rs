@@ -128,8 +128,7 @@ pub trait Backend: Clone + Send + Sync + 'static {
     }
 
     /// The causes for which requests have waited during the last seconds.
-    #[doc(hidden)]
-    fn wait_history(&self) -> Option<driftless::WaitHistory> {
+    fn wait_history(&self) -> Option<driftless::internal::WaitHistory> {
         None
     }
 
@@ -137,7 +136,6 @@ pub trait Backend: Clone + Send + Sync + 'static {
     fn metrics(&self) -> driftless::Metrics;
 
     /// How far the other members have stored the log, if this one leads.
-    #[doc(hidden)]
     fn followers(&self) -> Option<Vec<driftless::Follower>> {
         None
     }
@@ -164,7 +162,7 @@ impl Backend for Handle<Store> {
             .await
     }
 
-    fn wait_history(&self) -> Option<driftless::WaitHistory> {
+    fn wait_history(&self) -> Option<driftless::internal::WaitHistory> {
         Some(Self::wait_history(self))
     }
 

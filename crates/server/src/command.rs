@@ -93,7 +93,6 @@ pub fn serve_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
 }
 
 /// Runs `driftless preflight` with these options of etcd and the environment of this process.
-#[doc(hidden)]
 pub fn preflight_command(arguments: impl IntoIterator<Item = String>) -> ExitCode {
     let findings = match CommandLine::read(arguments, environment()) {
         Ok(CommandLine::Serve(config)) => preflight(&config),

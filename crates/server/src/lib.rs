@@ -1,7 +1,8 @@
 //! Part of the server: the etcd v3 API, health checks and metrics, on `driftless-kv` and `driftless`.
 //!
-//! To embed a member, read its options with [`config::CommandLine`], and pass them to [`run`] or
-//! [`serve()`]. [`serve_command`] does both, like `driftless serve`.
+//! This crate is internal: its items may change in any version.
+//!
+//! [`serve_command`] is `driftless serve`: it reads a [`config::CommandLine`], and passes it to [`run`].
 //!
 //! # Code map
 //!
@@ -26,21 +27,18 @@
 mod backend;
 mod command;
 pub mod config;
-#[doc(hidden)]
 pub mod convert;
 mod diagnosis;
 mod discovery;
 mod edge;
 mod error;
 mod gateway;
-#[doc(hidden)]
 pub mod grpc;
 mod logger;
 mod metrics;
 mod operator_hints;
 mod origin;
 mod serve;
-#[doc(hidden)]
 pub mod service;
 mod status;
 mod system;

@@ -1,6 +1,7 @@
 //! Hints for operators after certain reports of a member, with the options of `serve`.
 
-use driftless::{HelloRefusal, Report, Role, Status};
+use driftless::internal::HelloRefusal;
+use driftless::{Report, Role, Status};
 
 /// For a member whose data directory its peers do not accept.
 const WAIT_FOR_READMISSION: &str = "this member has a different data directory than before. \

@@ -7,9 +7,8 @@ use crate::service::{Identity, urls_of};
 use crate::takeover::peers::members_of_etcd;
 use crate::takeover::{Peer, probe};
 use driftless::StartMode;
-use driftless::{
-    ClusterId, LookupError, LookupResult, MemberKind, NodeId, Tls, lookup_with_tls, owner_of,
-};
+use driftless::internal::{LookupResult, lookup_with_tls, owner_of};
+use driftless::{ClusterId, LookupError, MemberKind, NodeId, Tls};
 use driftless_api as pb;
 use driftless_data_dir::data_dir::DataDir;
 use driftless_data_dir::share_address;

@@ -1,7 +1,6 @@
 //! The version of etcd whose API the server implements.
 
 /// [`ETCD_VERSION`] as a literal, for `concat!`.
-#[doc(hidden)]
 #[macro_export]
 macro_rules! etcd_version {
     () => {

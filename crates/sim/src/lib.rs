@@ -54,8 +54,7 @@
 //!
 //! - A [`Failure`] names the violated [`Property`] and its time.
 //! - [`World::narrated`] passes on the event log, line by line.
-//! - [`shrink::shrink_scenario`] and [`shrink::shrink`] remove faults as long as the run still fails.
-//! - An [`Observer`] receives each step and each frame as an [`Observation`].
+//! - [`Scenario::with_faults`] keeps only some of the faults, to find those that the failure needs.
 //!
 //! # Check that a test can fail
 //!
@@ -94,7 +93,7 @@
 #![forbid(unsafe_code)]
 
 mod application;
-pub mod campaign;
+mod campaign;
 mod checks;
 mod clients;
 mod cluster;
@@ -104,38 +103,51 @@ mod engine;
 mod erased;
 mod faults;
 pub mod history;
-#[doc(hidden)]
-pub mod internal;
 mod invariants;
 pub mod linearizable;
 mod majority;
 mod neighbours;
-pub mod observer;
+mod observer;
 mod operator;
 mod outage;
 pub mod plan;
-pub mod property;
+mod property;
 pub mod random;
 pub mod register;
-pub mod report;
-pub mod shrink;
+mod report;
+mod shrink;
 mod simulation;
 mod stall;
 mod standalone;
 mod system;
 mod typed;
-pub mod workload;
-pub mod world;
+mod workload;
+mod world;
 
 pub use application::{AskResult, Host};
-pub use campaign::{Campaign, Progress};
-pub use driftless_node as node;
-pub use observer::{Observation, Observer};
+pub use campaign::{Campaign, Progress, Verdict};
 pub use plan::Plan;
 pub use plan::distance::{Distance, PacketLoss};
 pub use plan::scenario::Scenario;
 pub use property::{Failure, Property};
 pub use report::{RunReport, Situation};
 pub use typed::{SimulationError, simulate};
-pub use workload::{Ask, Request, Workload};
-pub use world::{Outcome, World};
+pub use workload::{Ask, HistoryOf, Request, Workload};
+pub use world::{Narrator, Outcome, World};
+
+/// The types of a node that a [`Workload`] uses. The crate `driftless` has the same two modules.
+pub mod node {
+    pub use driftless_node::{machine, raft};
+}
+
+/// The items for the other packages of Driftless. They may change in any version.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::campaign::WORLDS_TO_MEET_ALL;
+    pub use crate::neighbours::run_with_neighbours;
+    pub use crate::observer::{EventKind, MemberView, Observation, Observer, StepInput};
+    pub use crate::plan::defaults::DEFAULT_OPTIONS_SEEDS;
+    pub use crate::shrink::{Shrunk, shrink};
+    pub use crate::stall::failure_kind;
+    pub use crate::typed::typed_world;
+}

@@ -314,6 +314,12 @@ impl RunReport {
         let never = |situation: &Situation| situation.is_required() && self.of(*situation) == 0;
         Situation::ALL.iter().copied().filter(never).collect()
     }
+
+    /// The situations of hosts that never occurred.
+    #[doc(hidden)]
+    pub fn missing_on_hosts(&self) -> Vec<&'static str> {
+        self.of_hosts().filter(|(_, count)| *count == 0).map(|(text, _)| text).collect()
+    }
 }
 
 impl fmt::Display for RunReport {

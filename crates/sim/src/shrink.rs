@@ -1,17 +1,14 @@
 //! Reduces a failing simulation: removes faults as long as it still fails.
 
-use crate::plan::Plan;
 use crate::plan::scenario::Scenario;
 use crate::property::Failure;
 use crate::stall::failure_kind;
-use crate::workload::Workload;
-use crate::world::{Outcome, World};
-use driftless_node::machine::StateMachine;
+use crate::world::Outcome;
 
 /// A failing simulation with as few faults as could be found.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The remaining faults of the plan or the scenario, counted from 0.
+    /// The remaining faults, counted from 0, for [`Scenario::with_faults`].
     pub faults: Vec<usize>,
     /// The failure with these faults.
     pub failure: Failure,
@@ -21,37 +18,10 @@ pub struct Shrunk {
 
 /// Removes faults, first many at once and then one by one, as long as the simulation violates
 /// the same property. A failure of progress also keeps its kind, such as a move that does not end, and a panic
-/// keeps its message.
-/// `None` if it does not fail at all.
-pub fn shrink<M, W>(plan: &Plan, workload: impl Fn(&Plan) -> W) -> Option<Shrunk>
-where
-    M: StateMachine,
-    W: Workload<M>,
-{
-    shrink_within(plan, workload, u64::MAX)
-}
-
-/// Removes faults as [`shrink`] does, with at most about `worlds_max` simulations.
-pub fn shrink_within<M, W>(
-    plan: &Plan,
-    workload: impl Fn(&Plan) -> W,
-    worlds_max: u64,
-) -> Option<Shrunk>
-where
-    M: StateMachine,
-    W: Workload<M>,
-{
-    let times_us: Vec<u64> = plan.faults.iter().map(|planned| planned.at_us).collect();
-    remove_faults(&times_us, worlds_max, &|kept| {
-        let plan = plan.with_faults(kept);
-        let workload = workload(&plan);
-        World::<M, W>::new(plan, workload).run()
-    })
-}
-
-/// Removes faults of all kinds as [`shrink`] does, with at most about `worlds_max` calls of `run`. Pass the
-/// remaining faults to [`Scenario::with_faults`].
-pub fn shrink_scenario(
+/// keeps its message. Calls `run` at most about `worlds_max` times.
+///
+/// Returns `None` if the scenario does not fail at all.
+pub fn shrink(
     scenario: &Scenario,
     run: impl Fn(Scenario) -> Outcome,
     worlds_max: u64,

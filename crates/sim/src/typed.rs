@@ -23,7 +23,8 @@ use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use driftless_typed::{
     Admitted, App, CallError, ClientAddress, Cursor, Done, Origin, Reader, Step, Typed, admit,
-    decode_request, encode_request, fingerprint, reply_in, succeeded, value_in,
+    client_address_of, cursor_of, decode_request, encode_request, fingerprint, inspected, reply_in,
+    steps_of, succeeded, value_in,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -236,7 +237,7 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
         if id == NodeId(1) {
             machine.enable_checks();
         }
-        machine.inspected(move |step| lock(&ledger).check(&step, &*invariant))
+        inspected(machine, move |step| lock(&ledger).check(&step, &*invariant))
     }
 
     fn next(&mut self, random: &mut Random) -> Request<u64> {
@@ -296,15 +297,15 @@ impl<A: App> RemoteApp for Callers<'_, A> {
     }
 
     fn announced(&self, reader: &AnyReader, member: NodeId) -> Option<ClientAddress> {
-        reader.downcast::<Reader<A>>().client_address(member.0)
+        client_address_of(reader.downcast::<Reader<A>>(), member.0)
     }
 
     fn count_steps(&self, reader: &AnyReader) -> Bytes {
-        succeeded(&reader.downcast::<Reader<A>>().steps()).expect("it is a number")
+        succeeded(&steps_of(reader.downcast::<Reader<A>>())).expect("it is a number")
     }
 
     fn cursor(&self, reader: &AnyReader, topic: &[u8], after: Option<u64>) -> Cursor {
-        reader.downcast::<Reader<A>>().cursor(topic, after)
+        cursor_of(reader.downcast::<Reader<A>>(), topic, after)
     }
 
     fn with_events(&self, read: &mut dyn FnMut(&EventLog)) {

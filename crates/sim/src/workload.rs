@@ -19,7 +19,7 @@ use driftless_node::raft::NodeId;
 /// # use registers::Machine;
 /// # fn write_command(value: u64) -> Bytes { [&[0; 10][..], &value.to_le_bytes()].concat().into() }
 /// use bytes::Bytes;
-/// use driftless_sim::node::raft::NodeId;
+/// use driftless_node::raft::NodeId;
 /// use driftless_sim::random::Random;
 /// use driftless_sim::register::{Access, Registers, Seen, Verb};
 /// use driftless_sim::{Ask, Plan, Request, Workload, World};

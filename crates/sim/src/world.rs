@@ -77,7 +77,8 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     }
 
     /// A simulation in which each group runs a workload that `create` returns.
-    pub(crate) fn of_groups(scenario: Scenario, create: impl FnMut() -> W + 'a) -> Self {
+    #[doc(hidden)]
+    pub fn of_groups(scenario: Scenario, create: impl FnMut() -> W + 'a) -> Self {
         Self::with_source(scenario, WorkloadSource::AnyGroup(Box::new(create)))
     }
 
@@ -110,6 +111,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     }
 
     /// Reports everything that happens to `observer`. The run remains the same.
+    #[doc(hidden)]
     #[must_use]
     pub fn observed(mut self, observer: &'a mut dyn Observer) -> Self {
         self.observer = Some(observer);

@@ -1,5 +1,7 @@
 //! Part of the server: the protocol of the migration from etcd and of the rollback, without I/O or clocks.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! The members of both programs form one Raft cluster, in which only members with the same program can
 //! reach each other. A member keeps its term and its log when it changes the program. So an operator can
 //! change programs at any time, and the side with a majority has every committed entry.

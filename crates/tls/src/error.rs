@@ -60,7 +60,6 @@ pub enum FileProblem {
     /// A certificate cannot be parsed. The first certificate has the number 1.
     InvalidCertificate(usize),
     /// No longer reported: certificates of version 1 of X.509 are accepted.
-    #[doc(hidden)]
     Version1,
     /// The certificate with this subject has an RSA key of fewer than 2048 bits.
     ShortKey(String),

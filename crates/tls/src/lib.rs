@@ -1,5 +1,7 @@
 //! Part of the library: TLS for members, their clients and the `driftless` command.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! This crate loads certificates, verifies those of the other side, and reloads replaced files while
 //! connections are open.
 //!
@@ -20,7 +22,6 @@ mod address;
 mod certificate;
 mod cipher;
 mod config;
-#[doc(hidden)]
 pub mod dns;
 mod error;
 mod failure;
@@ -35,15 +36,12 @@ mod self_signed;
 mod stream;
 mod system;
 #[cfg(feature = "testing")]
-#[doc(hidden)]
 pub mod testing;
 mod turns;
 mod verify;
 
-#[doc(hidden)]
 pub use certificate::public_key;
 pub use cipher::{CipherSuite, Versions};
-#[doc(hidden)]
 pub use config::Validity;
 pub use error::{FileProblem, FileRole, LoadError};
 pub use failure::TlsFailure;
@@ -52,5 +50,4 @@ pub use reload::Tls;
 #[cfg(feature = "self-signed")]
 pub use self_signed::{SelfSigned, self_signed};
 pub use stream::{Stream, TlsStream, common_name};
-#[doc(hidden)]
 pub use turns::in_turns;

@@ -48,7 +48,6 @@ impl Tls {
 
     /// Loads the files, and calls `renew` to replace them when the certificate has expired: now, and
     /// while [changed files are loaded](Self::reload_changed_files).
-    #[doc(hidden)]
     pub fn load_renewing(options: TlsOptions, renew: Renew) -> Result<Self, LoadError> {
         if Config::load(&options)?.has_expired() {
             renew();
@@ -92,7 +91,6 @@ impl Tls {
     }
 
     /// When the certificates in use are valid. A certificate that is renewed automatically is left out.
-    #[doc(hidden)]
     pub fn validities(&self) -> Vec<crate::Validity> {
         let mut validities = self.shared.config.read().validities.clone();
         validities

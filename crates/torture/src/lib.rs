@@ -1,5 +1,7 @@
 //! Part of the server: `driftless torture`, which tests a cluster with real faults.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! The command kills and pauses real processes with real disks at random, while clients read and write,
 //! and checks the result.
 //!
@@ -15,7 +17,6 @@ mod lease_record;
 mod leases;
 mod load;
 mod nemesis;
-#[doc(hidden)]
 pub mod process;
 mod record;
 mod reshape;

@@ -4,7 +4,7 @@ use crate::error::{Context as _, Error};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use driftless_api::client::{ClientChannel, Login};
-use driftless_sim::node::StartMode;
+use driftless_node::StartMode;
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{File, OpenOptions};
 use std::io::{Read as _, Seek as _, SeekFrom, Write as _};

@@ -11,7 +11,7 @@ use driftless_api as pb;
 use driftless_api::client::{ClusterClient, MaintenanceClient};
 use driftless_client::{connect, describe};
 use driftless_data_dir::verify_log;
-use driftless_sim::node::StartMode;
+use driftless_node::StartMode;
 use driftless_sim::random::Random;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};

@@ -1,6 +1,6 @@
 //! Part of the library: a serde struct as a state machine.
 //!
-//! Applications use this package through `driftless`.
+//! This crate is internal. Applications use the items that `driftless` re-exports, and the others may change in any version.
 //!
 //! An [`App`] has commands, replies and one function. [`Typed`] makes it a
 //! [`StateMachine`](driftless_machine::StateMachine): it encodes them, keeps the agreed time and the
@@ -56,6 +56,7 @@ pub use encoding::{
 pub use entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
 pub use error::{command_error, read_error, unavailable};
 pub use feed::{Cursor, Delivery, Emitted, EventBudget};
+pub use machine::inspected;
 pub use panics::{current_command, panic_message, refusal_for_panic};
 pub use remote::caller::{Caller, Done, Wish};
 pub use remote::hosts::acceptor::{AcceptedStream, Acceptor};
@@ -68,4 +69,6 @@ pub use remote::port::{Budget, Limits, Port, PortMember, Stage, TICK_INTERVAL, T
 pub use remote::route::HOST_IDS;
 pub use remote::wire;
 pub use replica::Step;
-pub use state::{explain, is_answering, share_events};
+pub use state::{
+    answer_query, client_address_of, cursor_of, explain, is_answering, share_events, steps_of,
+};

@@ -94,16 +94,6 @@ impl<A: App> Typed<A> {
         Self { make_copy: Some(Replica::copy), ..self }
     }
 
-    /// Calls `inspect` after each command and timer. Its error stops the member.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn inspected(
-        self,
-        inspect: impl Fn(Step<'_, A>) -> Result<(), String> + Send + 'static,
-    ) -> Self {
-        Self { inspect: Some(Box::new(inspect)), ..self }
-    }
-
     fn freeze(&mut self, purpose: Purpose) -> Box<dyn Snapshot> {
         let freeze = Freeze::new(self.reader.state.clone(), purpose, self.make_copy);
         self.freezes.retain(|freeze| freeze.strong_count() > 0);
@@ -159,6 +149,14 @@ impl<A: App> Default for Typed<A> {
     fn default() -> Self {
         Self::new()
     }
+}
+
+/// Calls `inspect` after each command and timer. Its error stops the member.
+pub fn inspected<A: App>(
+    machine: Typed<A>,
+    inspect: impl Fn(Step<'_, A>) -> Result<(), String> + Send + 'static,
+) -> Typed<A> {
+    Typed { inspect: Some(Box::new(inspect)), ..machine }
 }
 
 impl<A: App> StateMachine for Typed<A> {

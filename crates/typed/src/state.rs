@@ -73,6 +73,8 @@ fn failed(why: &str, may_be_done: bool) -> CallError {
     unavailable(format!("the state machine of this member has failed: {why}"), may_be_done)
 }
 
+// These functions are no methods, because applications see all methods of a `Reader`.
+
 /// Whether a query has the state, and does not wait for its lock.
 pub fn is_answering<A: App>(reader: &Reader<A>) -> bool {
     reader.state.facts.lock().is_answering
@@ -91,6 +93,33 @@ pub fn share_events<A: App>(reader: &Reader<A>, budget: Arc<EventBudget>) {
     reader.state.feed.share(budget);
 }
 
+/// The result of an encoded query.
+pub fn answer_query<A: App>(reader: &Reader<A>, query: &[u8]) -> Result<Bytes, CallError> {
+    let why = "the member answers no queries: start it with `Typed::with_queries`";
+    let answer = reader.answer_query.ok_or_else(|| CallError::Refused(why.into()))?;
+    let answer = reader.read(|app| {
+        reader.state.facts.lock().is_answering = true;
+        refusing_panics(|| answer(app, query, reader.time()))
+    });
+    reader.state.facts.lock().is_answering = false;
+    answer?
+}
+
+/// The number of calls of [`App::apply`] that have led to the state.
+pub fn steps_of<A: App>(reader: &Reader<A>) -> Option<u64> {
+    reader.state.read(|replica| replica.steps).ok()
+}
+
+/// Reads the events of `topic` after a step, or else from now on. Call it after a read barrier.
+pub fn cursor_of<A: App>(reader: &Reader<A>, topic: &[u8], after: Option<u64>) -> Cursor {
+    reader.state.feed.cursor(topic, after)
+}
+
+/// Where a member listens for clients.
+pub fn client_address_of<A: App>(reader: &Reader<A>, member: u64) -> Option<ClientAddress> {
+    reader.state.facts.lock().addresses.get(&member).cloned()
+}
+
 impl<A: App> Reader<A> {
     /// Reads the state as this member has it now, which may be outdated. Commands wait meanwhile.
     /// `read` may itself call this method.
@@ -102,37 +131,6 @@ impl<A: App> Reader<A> {
     pub fn time(&self) -> AgreedTime {
         let time = self.state.facts.lock().time;
         time.map(|(time, since)| time.after(since.elapsed())).unwrap_or_default()
-    }
-
-    /// The result of an encoded query.
-    #[doc(hidden)]
-    pub fn answer(&self, query: &[u8]) -> Result<Bytes, CallError> {
-        let why = "the member answers no queries: start it with `Typed::with_queries`";
-        let answer = self.answer_query.ok_or_else(|| CallError::Refused(why.into()))?;
-        let answer = self.read(|app| {
-            self.state.facts.lock().is_answering = true;
-            refusing_panics(|| answer(app, query, self.time()))
-        });
-        self.state.facts.lock().is_answering = false;
-        answer?
-    }
-
-    /// The number of calls of [`App::apply`] that have led to the state.
-    #[doc(hidden)]
-    pub fn steps(&self) -> Option<u64> {
-        self.state.read(|replica| replica.steps).ok()
-    }
-
-    /// Reads the events of `topic` after a step, or else from now on. Call it after a read barrier.
-    #[doc(hidden)]
-    pub fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor {
-        self.state.feed.cursor(topic, after)
-    }
-
-    /// Where a member listens for clients.
-    #[doc(hidden)]
-    pub fn client_address(&self, member: u64) -> Option<ClientAddress> {
-        self.state.facts.lock().addresses.get(&member).cloned()
     }
 
     #[rustfmt::skip]

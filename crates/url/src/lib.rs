@@ -1,5 +1,7 @@
 //! Part of the library: the parser of addresses, which the server's options and the client use too.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! An address is `host:port`, `http://host:port`, `https://host:port`, `unix://path` or
 //! `unixs://path`. Each caller decides which of these it accepts, and has its own error messages.
 //! `http::Uri` refuses `unix:///path`, and host names that members may advertise.

@@ -1,5 +1,7 @@
 //! Part of the simulator: the workloads that `driftless sim` runs.
 //!
+//! This crate is internal: its items may change in any version.
+//!
 //! `clients/` has the clients of the store, and the model of their results. `recorder/` observes a run,
 //! and passes it to `driftless-play` for the lesson "Watch Raft decide". Hosts run the typed state
 //! machine in `bank.rs` instead of the store. `search.rs` tries new seeds, for `cargo xtask seeds`.
@@ -19,11 +21,8 @@ pub use recorder::{STEPS_MAX, SimRecorder};
 use bank::Bank;
 use clients::KvWorkload;
 use driftless_kv::Store;
-use driftless_sim::campaign::Verdict;
-use driftless_sim::internal::{has_hosts, typed_world};
-use driftless_sim::shrink::{Shrunk, shrink_scenario};
-use driftless_sim::world::Narrator;
-use driftless_sim::{Campaign, Observer, Outcome, Progress, Scenario, World};
+use driftless_sim::internal::{Observer, Shrunk, typed_world};
+use driftless_sim::{Campaign, Narrator, Outcome, Progress, Scenario, Verdict, World};
 use std::sync::Arc;
 
 /// Simulates one cluster, and passes a line for each event to `narrate`. Only single members are recorded.
@@ -32,7 +31,7 @@ pub fn run(
     narrate: Option<fn(&str)>,
     recorder: Option<&mut SimRecorder>,
 ) -> Outcome {
-    if has_hosts(&scenario) {
+    if scenario.has_hosts() {
         return run_bank(scenario, narrate);
     }
     let narrator = narrate.map(|narrate| Box::new(narrate) as Narrator<'_>);
@@ -91,5 +90,5 @@ pub fn run_campaign(
 
 /// Removes faults as long as the run fails, with at most `runs_max` runs. `None` if it does not fail.
 pub fn shrink(scenario: &Scenario, runs_max: u64) -> Option<Shrunk> {
-    shrink_scenario(scenario, |scenario| run(scenario, None, None), runs_max)
+    driftless_sim::internal::shrink(scenario, |scenario| run(scenario, None, None), runs_max)
 }

@@ -1,6 +1,6 @@
 //! Tries new seeds with all three kinds of campaign, and sorts the failures by their kinds.
 
-use driftless_sim::internal::{failure_kind, on_hosts};
+use driftless_sim::internal::failure_kind;
 use driftless_sim::{Failure, Property, Scenario};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -33,7 +33,7 @@ impl Subject {
         let scenario = Scenario::draw(seed);
         let outcome = match self {
             Self::Members => crate::run(scenario, None, None),
-            Self::Hosts => crate::run_bank(on_hosts(scenario), None),
+            Self::Hosts => crate::run_bank(scenario.on_hosts(), None),
             Self::Typed => crate::run_bank(scenario, None),
         };
         outcome.failure

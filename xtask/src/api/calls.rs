@@ -36,7 +36,8 @@ pub(super) fn table(schema: &Schema<'_>) -> String {
             out,
             "\n/// The methods {what} streams, so that a server can match them exhaustively."
         );
-        put!(out, "#[doc(hidden)]\n#[derive(Clone, Copy, Debug, PartialEq, Eq)]");
+        put!(out, "#[derive(Clone, Copy, Debug, PartialEq, Eq)]");
+        put!(out, "#[expect(missing_docs, reason = \"the constant of each method has its text\")]");
         put!(out, "pub enum {name} {{\n    {},\n}}\n\nimpl {name} {{", variants.join(",\n    "));
         put!(out, "    /// `None` for a method of the other kind.");
         put!(out, "    pub fn of(method: Method) -> Option<Self> {{\n        match method {{");

@@ -220,7 +220,13 @@ const SERVER: &[PackageRule] = &[
         name: "driftless-torture",
         folder: "crates/torture",
         what: "members as child processes, and `torture`: real faults under load",
-        imports: &["driftless-api", "driftless-client", "driftless-data-dir", "driftless-sim"],
+        imports: &[
+            "driftless-api",
+            "driftless-client",
+            "driftless-data-dir",
+            "driftless-node",
+            "driftless-sim",
+        ],
     },
 ];
 
@@ -235,7 +241,13 @@ const SIMULATOR: &[PackageRule] = &[
         name: "driftless-workload",
         folder: "crates/workload",
         what: "the workloads of `driftless sim`, and the recording of a run for `play`",
-        imports: &["driftless-kv", "driftless-play", "driftless-sim", "driftless-typed"],
+        imports: &[
+            "driftless-kv",
+            "driftless-node",
+            "driftless-play",
+            "driftless-sim",
+            "driftless-typed",
+        ],
     },
     PackageRule {
         name: "driftless-checker",

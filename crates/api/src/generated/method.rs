@@ -607,8 +607,8 @@ pub fn find(path: &str) -> Option<Method> {
 }
 
 /// The methods without streams, so that a server can match them exhaustively.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the constant of each method has its text")]
 pub enum Unary {
     Range,
     Put,
@@ -716,8 +716,8 @@ impl Unary {
 }
 
 /// The methods with streams, so that a server can match them exhaustively.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the constant of each method has its text")]
 pub enum Streaming {
     RangeStream,
     Watch,

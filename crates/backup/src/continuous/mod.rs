@@ -21,7 +21,6 @@ pub use appender::LogAppender;
 pub use directory::is_file_of_backup;
 pub use directory::{BackupDirectory, Moment, MomentError, Span};
 pub use log::{LeaseTtl, LogHeader, LogReader, LogRecord, LogWriter};
-#[doc(hidden)]
 pub use {
     notes::UsersVersion,
     recorder::{Check, Recorder, Start},

@@ -22,7 +22,6 @@ pub(super) struct Notes {
 
 /// Identifies the users, the roles and whether authentication is enabled, within one history. It
 /// increases with each change.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UsersVersion(u64);
 

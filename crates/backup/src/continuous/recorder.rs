@@ -23,7 +23,6 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 /// Writes a backup during one connection to the cluster.
-#[doc(hidden)]
 pub struct Recorder {
     directory: PathBuf,
     log: LogAppender,
@@ -38,7 +37,6 @@ pub struct Recorder {
 }
 
 /// How a [`Recorder`] has started.
-#[doc(hidden)]
 #[derive(Debug)]
 pub enum Start {
     /// The directory was empty.
@@ -52,7 +50,6 @@ pub enum Start {
 }
 
 /// The answers of the cluster to a linearizable read, and to the requests after it.
-#[doc(hidden)]
 pub struct Check {
     /// The revision of the read, and when it was sent.
     pub moment: Moment,

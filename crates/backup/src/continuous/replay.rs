@@ -26,7 +26,6 @@ impl BackupDirectory {
 
     /// Loads the state at a moment, with the temporary file in `values_directory`. If the backup lacks
     /// the users of the moment, `accepts_older_users` selects those of its snapshot.
-    #[doc(hidden)]
     pub fn load_in(
         &self,
         moment: Moment,

@@ -9,7 +9,6 @@ use std::path::Path;
 impl BackupDirectory {
     /// Reads all files. Returns what keeps any moment from being restored: a damaged or missing file,
     /// or a log that does not lead from one snapshot to the next.
-    #[doc(hidden)]
     pub fn verify(&self) -> Vec<String> {
         let mut problems = Vec::new();
         let mut report = |path: &Path, problem: String| {

@@ -6,7 +6,7 @@
 //! what its predecessor promised.
 
 use crate::failure::{Context, Failure};
-use driftless::RealDisk;
+use driftless::internal::RealDisk;
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, ClusterClient, MaintenanceClient};
 use driftless_client::accepts_connections;

@@ -5,9 +5,9 @@ use super::placeholder_dir::PlaceholderDir;
 use super::recovery::{
     self, Admission, Recovery, RecoverySlot, data_id, has_data, rename_damaged_dir,
 };
-use driftless::RealDisk;
+use driftless::StartMode;
+use driftless::internal::RealDisk;
 use driftless_server::DATA_LOST;
-use driftless_sim::node::StartMode;
 use driftless_torture::process::{Launcher, Process, describe_end};
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;

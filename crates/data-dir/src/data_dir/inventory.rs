@@ -12,7 +12,7 @@ use super::{
     identity_of_newer_format, is_file_of_log,
 };
 use crate::read_only::{cluster_of, problem_of_log_in};
-use driftless::RealDisk;
+use driftless::internal::RealDisk;
 use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use rustix::io::Errno;
 use std::fs::{self, File};

@@ -5,7 +5,7 @@
 
 use super::disk::{rename, sync};
 use super::{DataDir, FILES, MEMBER};
-use driftless::RealDisk;
+use driftless::internal::RealDisk;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 

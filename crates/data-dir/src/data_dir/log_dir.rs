@@ -16,7 +16,7 @@ use super::decisions::LogStep;
 use super::disk::{self, create_directory, file_options, naming, remove, rename, replace, sync};
 use super::log_records::{DATA_SIDE, DataSide, FOLDER, LOG_SIDE, LogSide, STAGED, segments_in};
 use super::{DataDir, Inventory, LOCK, Refusal, checked};
-use driftless::RealDisk;
+use driftless::internal::RealDisk;
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::io;

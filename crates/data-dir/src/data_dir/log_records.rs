@@ -2,7 +2,7 @@
 
 use super::checked;
 use super::disk::{is_missing, names_in, naming};
-use driftless::RealDisk;
+use driftless::internal::RealDisk;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::io;

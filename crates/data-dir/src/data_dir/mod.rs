@@ -18,7 +18,8 @@
 //! files carry that out.
 
 use disk::{create_directory, file_options, sync};
-use driftless::{OpenError, RealDisk, RestoreMemberError, Restoring};
+use driftless::internal::{RealDisk, Restoring};
+use driftless::{OpenError, RestoreMemberError};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};

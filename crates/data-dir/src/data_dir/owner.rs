@@ -5,7 +5,7 @@
 
 use super::replacement_names::PREFIX;
 use super::{FILES, LOCK, MEMBER, UPGRADED, is_file_of_log};
-use driftless::RealDisk;
+use driftless::internal::RealDisk;
 use rustix::fs::{CWD, Dir, Mode, OFlags, openat};
 use rustix::io::Errno;
 use std::ffi::OsStr;

@@ -7,7 +7,8 @@
 use super::simulated::durably;
 use super::{DataDir, DataDirError, ETCD_LOG, EtcdDir, FILES, GUARD, HandBack, Inventory};
 use super::{Outcome, Refusal, Replacement, ResumeError, Resumed, disk};
-use driftless::{NodeId, RealDisk, restore_member};
+use driftless::internal::RealDisk;
+use driftless::{NodeId, restore_member};
 use driftless_kv::Store;
 use driftless_takeover::{Position, Promise};
 use std::path::{Path, PathBuf};

@@ -1,7 +1,8 @@
 //! The effects of operators, etcd and crashes on a data directory.
 
 use super::*;
-use driftless::{ClusterId, NodeId, owner_of, restore_member};
+use driftless::internal::owner_of;
+use driftless::{ClusterId, NodeId, restore_member};
 use driftless_kv::Store;
 use std::collections::BTreeMap;
 

@@ -26,7 +26,6 @@ pub struct Binder {
 
 impl Binder {
     /// Whether the ports have the option `SO_REUSEPORT`.
-    #[doc(hidden)]
     #[must_use]
     pub fn reuse_port(self, reuses_port: bool) -> Self {
         Self { reuses_port, ..self }

@@ -54,19 +54,20 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 
+    /// The voters to which this leader would hand over, the best first. There are none if it does not lead.
+    #[doc(hidden)]
+    pub fn successors(&self) -> Vec<NodeId> {
+        let leadership = self.shared.views.leadership.borrow();
+        leadership.as_ref().map(|leadership| leadership.successors.clone()).unwrap_or_default()
+    }
+
     /// As leader: transfers leadership to the best successor that accepts it. Returns whether one has taken over.
     pub(crate) async fn hand_over(&self, deadline: Instant) -> bool {
-        for successor in successors(self) {
+        for successor in self.successors() {
             if self.transfer_leadership(successor, deadline).await.is_ok() {
                 return true;
             }
         }
         false
     }
-}
-
-/// The voters to which `leader` would hand over, the best first. There are none if it does not lead.
-pub fn successors<M: StateMachine>(leader: &Handle<M>) -> Vec<NodeId> {
-    let leadership = leader.shared.views.leadership.borrow();
-    leadership.as_ref().map(|leadership| leadership.successors.clone()).unwrap_or_default()
 }

@@ -71,11 +71,9 @@ pub struct RealFile {
 
 impl RealDisk {
     /// Where the server keeps these files in its data directory.
-    #[doc(hidden)]
     pub const SERVER_FILES: &str = "member/driftless";
 
     /// The file with the path of the segments, if the server keeps them in another folder.
-    #[doc(hidden)]
     pub const LOG_FOLDER: &str = "log-folder";
 
     /// Locks the directory at `path`, and creates it if necessary. Returns
@@ -90,7 +88,6 @@ impl RealDisk {
 
     /// The folder with the segments of the directory `files`, if they are stored outside that
     /// directory.
-    #[doc(hidden)]
     pub fn log_folder(files: &Path) -> io::Result<Option<PathBuf>> {
         match fs::read(files.join(Self::LOG_FOLDER)) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -99,7 +96,6 @@ impl RealDisk {
     }
 
     /// Whether the file with this name is, was or will be a segment.
-    #[doc(hidden)]
     pub fn is_segment(name: &str) -> bool {
         name == "filling" || name.starts_with("segment-") || name.starts_with("free-")
     }
@@ -120,7 +116,6 @@ impl RealDisk {
     }
 
     /// The directory with the files: `path`, or a folder in it if it is a server's data directory.
-    #[doc(hidden)]
     pub fn locate(path: &Path) -> PathBuf {
         Some(path.join(Self::SERVER_FILES)).filter(|files| files.is_dir()).unwrap_or(path.into())
     }

@@ -64,7 +64,6 @@ pub fn restore_member<M: StateMachine>(
 }
 
 /// A directory that is being restored. It is emptied again if this is dropped before it is complete.
-#[doc(hidden)]
 pub struct Restoring {
     disk: RealDisk,
     existed: bool,

@@ -10,7 +10,8 @@ use driftless_node::raft::{NodeId, Time};
 use driftless_node::{Lineage, Members};
 use driftless_typed::{
     Admitted, App, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
-    TICK_INTERVAL, Ticket, Typed, admit, is_answering, unavailable,
+    TICK_INTERVAL, Ticket, Typed, admit, answer_query, client_address_of, cursor_of, is_answering,
+    unavailable,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -176,7 +177,7 @@ impl<A: App> Service<A> {
         let Some(query) = service.with_port(Port::next_query) else { return false };
         let reader = service.handle.reader().clone();
         // The query has locked the state.
-        let answer = refusing_panics(Afterwards::End, move || reader.answer(&query));
+        let answer = refusing_panics(Afterwards::End, move || answer_query(&reader, &query));
         service.with_port(|port, now, member| port.query_done(now, answer, member));
         true
     }
@@ -289,7 +290,7 @@ impl<A: App> PortMember for Member<'_, A> {
 
     fn announced(&self, member: NodeId) -> Option<ClientAddress> {
         let Service { host, handle, .. } = &**self.service;
-        let Some(host) = host else { return handle.reader().client_address(member.0) };
+        let Some(host) = host else { return client_address_of(handle.reader(), member.0) };
         let peer_address =
             handle.shared.views.members.borrow().members.get(&member)?.address.clone()?;
         Some(ClientAddress {
@@ -308,7 +309,7 @@ impl<A: App> PortMember for Member<'_, A> {
     }
 
     fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor {
-        self.service.handle.reader().cursor(topic, after)
+        cursor_of(self.service.handle.reader(), topic, after)
     }
 
     fn request(&mut self, ticket: Ticket, entry: Option<Bytes>, deadline: Time) {

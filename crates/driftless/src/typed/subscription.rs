@@ -4,7 +4,8 @@ use super::connection::CallerTask;
 use crate::handle::{Handle, TIMEOUT_MAX};
 use bytes::Bytes;
 use driftless_typed::{
-    CallError, Cursor, Delivery, Events, Typed, Wish, decode_tolerantly, read_error, unavailable,
+    CallError, Cursor, Delivery, Events, Typed, Wish, cursor_of, decode_tolerantly, read_error,
+    unavailable,
 };
 use std::fmt;
 use std::future::poll_fn;
@@ -83,7 +84,10 @@ impl<A: Events> Handle<Typed<A>> {
     /// now on. The events arrive when this member applies them, and so not while it is cut off.
     pub async fn subscribe(&self, topic: impl AsRef<[u8]>) -> Result<Subscription<A>, CallError> {
         self.read_barrier(self.deadline()).await.map_err(read_error)?;
-        Ok(Subscription(Source::Member(self.clone(), self.reader().cursor(topic.as_ref(), None))))
+        Ok(Subscription(Source::Member(
+            self.clone(),
+            cursor_of(self.reader(), topic.as_ref(), None),
+        )))
     }
 }
 

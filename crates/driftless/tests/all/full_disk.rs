@@ -1,7 +1,7 @@
 //! The log on a small real file system that fills up: ext4 on a loop device, or tmpfs. The
 //! test needs the permission to mount and is skipped with a message without it.
 
-use driftless::RealDisk;
+use driftless::internal::RealDisk;
 use driftless_node::log::codec::{Bytes, Entry, EntryKind};
 use driftless_node::log::{
     AppendError, Identity, Log, Options, Record, SnapshotMeta, SnapshotStore, verify,

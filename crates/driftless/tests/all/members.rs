@@ -1,10 +1,11 @@
 //! Membership changes while the cluster works, with real sockets, threads and disks.
 
 use crate::support::{Recorder, contents, fast_elections, reserve_port, soon};
+use driftless::internal::lookup;
 use driftless::raft::{Change, ChangeRefusal};
 use driftless::{
     Builder, Handle, LookupError, MemberChange, MemberKind, NodeFailure, NodeId, NodeOptions,
-    RequestError, Role, Running, StopReason, lookup, recover,
+    RequestError, Role, Running, StopReason, recover,
 };
 use std::collections::BTreeMap;
 use std::path::PathBuf;

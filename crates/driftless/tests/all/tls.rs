@@ -3,7 +3,8 @@
 #![cfg(feature = "tls")]
 
 use crate::support::{Cluster, Recorder, contents, fast_elections, soon};
-use driftless::{Builder, NodeId, Tls, TlsOptions, lookup, lookup_with_tls};
+use driftless::internal::{lookup, lookup_with_tls};
+use driftless::{Builder, NodeId, Tls, TlsOptions};
 use driftless_tls::testing::Authority;
 use std::path::Path;
 use std::time::Duration;

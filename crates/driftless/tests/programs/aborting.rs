@@ -2,6 +2,7 @@
 //! expects to end.
 
 use driftless::{App, Builder, CallError, Client, Context, NodeId, Typed};
+use driftless_typed::client_address_of;
 use serde::{Deserialize, Serialize};
 use std::error::Error;
 
@@ -38,7 +39,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
     }
     // The member's own entries, for its address and for the first comparison, must come first.
     let comparison = handle.watch_comparison();
-    while !comparison.borrow().is_confirmed || handle.reader().client_address(1).is_none() {
+    while !comparison.borrow().is_confirmed || client_address_of(handle.reader(), 1).is_none() {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
     // The status is published at the end of a turn, and the read is answered in a later one.

@@ -8,13 +8,10 @@
 //! The checksum covers neither the length nor the type of a record. So both are checked against its
 //! content, and only a record that nothing follows can be an interrupted write.
 
-#[doc(hidden)]
 mod requests;
 #[cfg(test)]
 mod tests;
-#[doc(hidden)]
 pub mod v2;
-#[doc(hidden)]
 pub mod writer;
 
 pub use requests::{Digest, TRANSLATED_END, digests};
@@ -216,7 +213,6 @@ fn read_with(
 }
 
 /// Reads a log of one file, for fuzzing.
-#[doc(hidden)]
 pub fn parse(file: &[u8]) -> Option<Wal> {
     let mut reading = Reading::default();
     reading.read_file(&file, true).ok()?.ok().map(|()| reading.wal)

@@ -52,5 +52,4 @@ pub use command::{Checkpoint, Expire, GrantId, LeaseCommand, TTL_MAX};
 pub use lessor::{Lessor, LessorOptions, NumberedCommand, Renewal};
 pub use table::LeaseCounts;
 
-#[doc(hidden)]
 pub use queues::name as name_in_queue;

@@ -8,7 +8,6 @@ use crate::store::value::Values;
 impl Reader {
     /// Evicts some values, or reads back some that a compaction must move. Returns whether there may
     /// be more to do. Reads and commands continue while it waits for the storage.
-    #[doc(hidden)]
     pub fn transfer_values(&self) -> bool {
         let shared = self.shared();
         let Some(eviction) = shared.eviction.get() else { return false };
@@ -22,7 +21,6 @@ impl Reader {
 
     /// Loads some of the values that [`restore_file`](driftless_machine::StateMachine::restore_file)
     /// has left in its snapshot, where reads are slow. Returns whether there may be more to do.
-    #[doc(hidden)]
     pub fn load_values(&self) -> bool {
         let transfer = self.shared().state.read().versioned.arena.next_deferred();
         let Some((transfer, eviction)) = transfer.zip(self.shared().eviction.get()) else {
@@ -54,7 +52,6 @@ impl Reader {
     }
 
     /// The size of the values that are in memory, in bytes.
-    #[doc(hidden)]
     pub fn resident_value_bytes(&self) -> u64 {
         self.shared().state.read().versioned.arena.resident_bytes() as u64
     }

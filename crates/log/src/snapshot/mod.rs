@@ -92,7 +92,6 @@ impl<D: Disk + Clone> SnapshotStore<D> {
     }
 
     /// The disk of the snapshots.
-    #[doc(hidden)]
     pub fn disk(&self) -> &D {
         &self.disk
     }

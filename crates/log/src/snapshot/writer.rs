@@ -47,7 +47,6 @@ impl<D: Disk> SnapshotWriter<D> {
 
     /// Writes faster, at the cost of other users of the disk. For a member that cannot serve before
     /// the snapshot is complete.
-    #[doc(hidden)]
     pub fn sync_rarely(&mut self) {
         self.blocks_per_sync = BLOCKS_PER_RARE_SYNC;
     }

@@ -72,7 +72,6 @@ pub fn versions_in(sidecar: &Bytes) -> Option<Versions> {
 }
 
 /// Returns the initial state of a cluster whose members are not all voters with data.
-#[doc(hidden)]
 pub fn restored_state_of(
     last: Position,
     agreed: Versions,

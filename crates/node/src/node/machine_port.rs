@@ -32,7 +32,6 @@ impl Node {
     }
 
     /// The entry with a command of the batch that is being applied; without a command, its first entry.
-    #[doc(hidden)]
     pub fn entries_of_batch(&self) -> impl Fn(Option<usize>) -> Index + Send + use<> {
         let first = self.applier.entry_of(None);
         let commands: Vec<Index> = self.applier.entries().collect();

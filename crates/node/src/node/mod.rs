@@ -255,7 +255,6 @@ impl Node {
 
     /// Whether a batch of reads waits for its confirmation. A new read cannot start before that ends,
     /// so it may be passed to the node together with the next other event.
-    #[doc(hidden)]
     pub fn is_confirming_reads(&self) -> bool {
         self.requests.reads.is_confirming()
     }

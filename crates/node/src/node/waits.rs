@@ -8,7 +8,6 @@ use driftless_raft::Role;
 
 impl Node {
     /// The steps that a pending write and a pending linearizable read currently wait for.
-    #[doc(hidden)]
     pub fn waits(&self) -> Waits {
         let next = self.applier.applied().index.next();
         let is_committed = next <= self.raft.commit_index();

@@ -99,7 +99,6 @@ impl Election {
     }
 
     /// Whether this member knows that the previous leader had failed, or could not go on.
-    #[doc(hidden)]
     pub fn is_failover(&self) -> bool {
         use ElectionReason::{Earlier, HandedOver, Missed, Removed, Start};
         let is_planned =

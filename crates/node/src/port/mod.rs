@@ -26,7 +26,6 @@ pub use report::{FrameFault, Report, Status, VersionStatus};
 pub(crate) use settings::MESSAGE_PAYLOAD_MAX;
 pub use settings::{SettingError, StartError, check_log_options};
 pub use stop_reason::StopReason;
-#[doc(hidden)]
 pub use waits::{Wait, Waits};
 
 use bytes::Bytes;

@@ -488,7 +488,6 @@ pub struct VersionStatus {
 }
 
 /// The agreed and the supported version of the protocol, and then those of the state machine.
-#[doc(hidden)]
 impl From<VersionStatus> for [u32; 4] {
     fn from(VersionStatus { agreed, supported }: VersionStatus) -> Self {
         [agreed.protocol.0.into(), supported.protocol.0.into(), agreed.machine, supported.machine]

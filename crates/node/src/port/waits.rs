@@ -1,7 +1,6 @@
 //! The steps that requests wait for, to explain slow requests.
 
 /// The cause of a delay.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Wait {
     /// The node has not got to the request yet.
@@ -24,7 +23,6 @@ impl Wait {
 }
 
 /// The step that each kind of request waits for.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Waits {
     /// A command.

@@ -65,7 +65,6 @@ impl<D: Disk + Clone> SnapshotPort<D> {
     }
 
     /// Saves a snapshot for a member that has not started yet.
-    #[doc(hidden)]
     pub fn save_first(
         &self,
         meta: &SnapshotMeta,

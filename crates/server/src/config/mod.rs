@@ -39,5 +39,4 @@ pub(crate) use logging::{LogConfig, LogFormat, LogOutput, Rotation};
 pub use member::MemberConfig;
 pub use tls::TlsConfig;
 pub(crate) use tls::{CLIENT_OPTIONS, PEER_OPTIONS, TlsOptionNames};
-#[doc(hidden)]
 pub(crate) use variables::variable_warnings;

@@ -4,7 +4,8 @@ use super::window::Sample;
 use super::{Diagnosis, Setup, millis, now_ms};
 use crate::backend::Backend;
 use crate::metrics::{Label, Load, OutOfSpace};
-use driftless::{DialFailure, NodeId, PeerContact, PeerMetrics, Role};
+use driftless::internal::{DialFailure, PeerContact};
+use driftless::{NodeId, PeerMetrics, Role};
 use driftless_api::escape::readable;
 use driftless_diagnosis::{
     Certificate, Contact, Disk, Facts, Link, Log, Requests, Share, Store, not_compared,

@@ -3,7 +3,8 @@
 use super::{Diagnosis, SECOND};
 use crate::backend::Backend;
 use crate::takeover::{Peer, probe};
-use driftless::{NodeId, PeerContact};
+use driftless::NodeId;
+use driftless::internal::PeerContact;
 use driftless_diagnosis::{Program, Programs};
 use driftless_tls::Tls;
 use tokio::task::JoinSet;

@@ -9,7 +9,7 @@ mod tests;
 
 use crate::config::{MemberConfig, SrvDiscovery, Url};
 use crate::error::{OriginError, ServeError};
-use driftless::owner_of;
+use driftless::internal::owner_of;
 use driftless_data_dir::data_dir::DataDir;
 use driftless_data_dir::{share_address, socket_addresses};
 use driftless_tls::dns::Resolver;

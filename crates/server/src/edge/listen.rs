@@ -12,7 +12,7 @@ use crate::metrics::{Client, Count};
 use crate::service::Services;
 use crate::service::auth::Account;
 use crate::yielding::yielding_to_consensus;
-use driftless::FailureLog;
+use driftless::internal::FailureLog;
 use driftless_tls::Stream;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;

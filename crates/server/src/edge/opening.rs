@@ -4,7 +4,7 @@ use super::http2::close;
 use super::memory::TLS_BYTES;
 use super::socket::{Encryption, Socket};
 use crate::service::auth::Account;
-use driftless::FailureLog;
+use driftless::internal::FailureLog;
 use driftless_tls::{Stream, Tls, TlsFailure, TlsStream, in_turns};
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -135,7 +135,7 @@ impl UnixSocket {
     /// Listens at this path. The socket file of a killed process is replaced.
     pub fn bind(path: impl Into<PathBuf>) -> io::Result<Self> {
         let path = path.into();
-        Ok(Self { listener: UnixListener::from_std(driftless::bind_unix(&path)?)?, path })
+        Ok(Self { listener: UnixListener::from_std(driftless::internal::bind_unix(&path)?)?, path })
     }
 }
 

@@ -10,7 +10,6 @@ pub fn encode(message: &impl Message) -> Bytes {
 }
 
 /// A message in its frame, followed by fields of the message that are already encoded.
-#[doc(hidden)]
 pub fn frame_parts(message: &impl Message, fields: &[Bytes]) -> Bytes {
     let mut frame = BytesMut::new();
     put_frame(&mut frame, message, fields);

@@ -81,7 +81,7 @@ impl Metrics {
     }
 
     /// Explains slow requests with this history of the node.
-    pub(crate) fn explain_with(&self, history: driftless::WaitHistory) {
+    pub(crate) fn explain_with(&self, history: driftless::internal::WaitHistory) {
         let _ = self.slow_requests.history.set(history);
     }
 

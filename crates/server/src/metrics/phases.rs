@@ -4,7 +4,7 @@
 //! which [`Phases::around_poll`] reads when the call's future returns. So a fast call pays one reading
 //! of the clock for each poll. The time in consensus is divided further only for a call that is logged.
 
-use driftless::{Wait, WaitHistory, WaitTimes};
+use driftless::internal::{Wait, WaitHistory, WaitTimes};
 use std::cell::Cell;
 use std::cmp::Reverse;
 use std::fmt;

@@ -6,7 +6,7 @@ use super::phases::Phases;
 use crate::grpc::Method;
 use crate::logger::etcd_messages;
 use crate::status::Code;
-use driftless::WaitHistory;
+use driftless::internal::WaitHistory;
 use driftless_kv::auth::Caller;
 use parking_lot::Mutex;
 use std::fmt::{self, Write as _};

@@ -3,7 +3,6 @@
 
 use crate::backend::Backend;
 use crate::logger::etcd_messages;
-use driftless::internal::successors;
 use driftless::{Handle, NodeId};
 use driftless_kv::Store;
 use std::time::Duration;
@@ -16,7 +15,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 /// Transfers leadership to the best successor that accepts it, if this member is the leader.
 pub(super) async fn hand_over(backend: &Handle<Store>) {
     let deadline = Instant::now() + TRANSFER_TIMEOUT;
-    for candidate in successors(backend) {
+    for candidate in backend.successors() {
         let refused = tokio::select! {
             transferred = backend.transfer_leadership(candidate, deadline) => transferred.err(),
             // That member is stopping too, perhaps with all others.

@@ -9,7 +9,7 @@ use crate::config::MemberConfig;
 use crate::edge::{ClientPort, ConnectionLimits, HttpAccess, serve_connections_on};
 use crate::error::ServeError;
 use crate::service::Services;
-use driftless::Binder;
+use driftless::internal::Binder;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;

@@ -7,7 +7,8 @@
 use super::sockets::{Opened, connect, serve_connections, serve_page};
 use crate::config::Url;
 use crate::edge::ClientPort;
-use driftless::{LookupResult, MemberKind, Tls, lookup_with_tls};
+use driftless::internal::{LookupResult, lookup_with_tls};
+use driftless::{MemberKind, Tls};
 use driftless_client::fetch_body;
 use driftless_data_dir::data_dir::Record;
 use driftless_data_dir::handshake;

@@ -227,7 +227,7 @@ async fn slow_applies_are_counted_and_ports_can_be_shared() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     for port in [client, peer] {
-        let mut binder = driftless::Binder::default().reuse_port(true);
+        let mut binder = driftless::internal::Binder::default().reuse_port(true);
         binder.bind(&format!("127.0.0.1:{port}")).unwrap();
     }
     member.stop();
@@ -247,7 +247,7 @@ async fn a_node_cannot_add_itself_through_the_peer_port() {
     let tls = Tls::load(options).unwrap();
     let seed = [format!("https://127.0.0.1:{}", members[0].peer)];
     let own = format!("http://127.0.0.1:{}", reserve_port());
-    let lookup = async || driftless::lookup_with_tls(&seed, &own, &tls).await.unwrap();
+    let lookup = async || driftless::internal::lookup_with_tls(&seed, &own, &tls).await.unwrap();
     let (id, store) = (driftless::NodeId(7), driftless_kv::Store::new());
     let node = driftless::Builder::new(id, lookup().await.cluster_id, home.path().join("x"), store);
     let node = node.member(id, &own).tls(tls.clone()).join_through(&seed[0]).start().unwrap();

@@ -80,8 +80,21 @@ impl Scenario {
         planned.chain(impairments).chain(losses).chain(outage).collect()
     }
 
-    /// Makes each member a host. The faults remain the same.
-    pub(crate) fn on_hosts(mut self) -> Self {
+    /// The number of faults that [`Self::with_faults`] chooses from.
+    pub fn fault_count(&self) -> usize {
+        self.fault_times_us().len()
+    }
+
+    /// Whether each member is a host.
+    #[doc(hidden)]
+    pub fn has_hosts(&self) -> bool {
+        self.host_settings.is_some()
+    }
+
+    /// Makes each member a host. The faults remain the same. Run the result with `World::of_groups`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn on_hosts(mut self) -> Self {
         let plan = &mut self.plan;
         // Hosts always have the first three settings, and hosted groups are checked without zones.
         plan.pre_vote = true;

@@ -2,11 +2,10 @@
 //! the return of a leader after packet loss.
 
 use crate::support::Clients;
-use driftless_sim::node::raft::{Index, NodeId, Note, Role};
+use driftless_node::raft::{Index, NodeId, Note, Role};
+use driftless_sim::internal::{Observation, Observer};
 use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{
-    Campaign, Distance, Observation, Observer, PacketLoss, Plan, RunReport, Situation, World,
-};
+use driftless_sim::{Campaign, Distance, PacketLoss, Plan, RunReport, Situation, World};
 use std::collections::BTreeMap;
 
 const MILLI: u64 = 1_000;

@@ -2,22 +2,19 @@
 
 use crate::support::Clients;
 use crate::typed::{Command, Queue};
-use driftless_sim::internal::{
-    fault_count, missing_on_hosts, on_hosts, typed_world, world_of_groups,
-};
+use driftless_sim::internal::{shrink, typed_world};
 use driftless_sim::plan::{Fault, PlannedFault, Sabotage, Target};
 use driftless_sim::random::Random;
-use driftless_sim::shrink::shrink_scenario;
-use driftless_sim::{Campaign, Outcome, Plan, RunReport, Scenario, Situation};
+use driftless_sim::{Campaign, Outcome, Plan, RunReport, Scenario, Situation, World};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Odd seeds have registers, whose histories are checked. Even seeds have typed groups and remote clients.
 fn run(scenario: Scenario) -> Outcome {
-    let scenario = on_hosts(scenario);
+    let scenario = scenario.on_hosts();
     if scenario.plan.seed % 2 == 1 {
-        return world_of_groups(scenario, || Clients::with_padding(600)).run();
+        return World::of_groups(scenario, || Clients::with_padding(600)).run();
     }
     let command = |random: &mut Random| Command::Text("-".repeat(random.below(800) as usize));
     typed_world::<Queue>(scenario, &command, Arc::new(|_| true)).run()
@@ -41,7 +38,7 @@ fn campaign(seeds: Range<u64>) -> RunReport {
 
 #[test]
 fn groups_are_created_moved_and_deleted_under_faults() {
-    let missing = missing_on_hosts(&campaign(0..3));
+    let missing = campaign(0..3).missing_on_hosts();
     assert!(!missing.iter().any(|text| text.starts_with("a group was")), "{missing:?}");
 }
 
@@ -49,7 +46,7 @@ fn groups_are_created_moved_and_deleted_under_faults() {
 #[ignore = "long: .ci/run runs it"]
 fn every_situation_of_hosts_occurs() {
     let report = campaign(3..100);
-    assert_eq!(missing_on_hosts(&report), [""; 0]);
+    assert_eq!(report.missing_on_hosts(), [""; 0]);
     for situation in [
         Situation::Replaced,
         Situation::CrashInWrite,
@@ -80,10 +77,10 @@ fn a_failing_seed_of_hosts_is_shrunk() {
         scenario
     };
     let fails =
-        |scenario: &Scenario| fault_count(scenario) > 5 && run(scenario.clone()).failure.is_some();
+        |scenario: &Scenario| scenario.fault_count() > 5 && run(scenario.clone()).failure.is_some();
     let scenario = (4..20).map(without_syncs).find(fails).expect("a power cut loses data");
-    let shrunk = shrink_scenario(&scenario, run, 100).expect("it fails");
-    assert!(2 * shrunk.faults.len() <= fault_count(&scenario), "{shrunk:?}");
+    let shrunk = shrink(&scenario, run, 100).expect("it fails");
+    assert!(2 * shrunk.faults.len() <= scenario.fault_count(), "{shrunk:?}");
     assert_eq!(run(scenario.with_faults(&shrunk.faults)).failure, Some(shrunk.failure));
 }
 

@@ -1,11 +1,10 @@
 //! With default options, a healthy majority serves within seconds, and a failover is quick.
 
 use crate::support::Clients;
-use driftless_sim::campaign::WORLDS_TO_MEET_ALL;
-use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, on_hosts, world_of_groups};
-use driftless_sim::node::raft::{Role, Term};
+use driftless_node::raft::{Role, Term};
+use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, Observation, Observer, WORLDS_TO_MEET_ALL};
 use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{Campaign, Observation, Observer, Outcome, RunReport, Scenario, World};
+use driftless_sim::{Campaign, Outcome, RunReport, Scenario, World};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 const MILLI: u64 = 1_000;
@@ -28,7 +27,7 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario) {
             if scenario.plan.seed % 17 == 3 || has_failed.load(Relaxed) {
                 return Outcome { report: RunReport::default(), trace: 0, failure: None };
             }
-            world_of_groups(adapt(shortened(scenario)), Clients::default).run()
+            World::of_groups(adapt(shortened(scenario)), Clients::default).run()
         },
         |progress| has_failed.store(progress.failed > 0, Relaxed),
     );
@@ -53,7 +52,7 @@ fn a_healthy_majority_of_members_serves() {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn a_healthy_majority_of_hosts_serves() {
-    campaign(100, on_hosts);
+    campaign(100, Scenario::on_hosts);
 }
 
 /// A full leader hands over only to a member that has had space for ten seconds, which it measures with its own clock.

@@ -3,8 +3,8 @@
 //! for `cargo xtask mutations`.
 
 use crate::support::Clients;
+use driftless_sim::internal::shrink;
 use driftless_sim::plan::{Fault, PlannedFault, Sabotage, Target};
-use driftless_sim::shrink::shrink;
 use driftless_sim::{Plan, Property, World};
 
 /// The plan of `seed` with a mutation, and the settings that the mutation needs to have an
@@ -293,7 +293,8 @@ fn a_mutation_is_detected_by_several_properties() {
 #[test]
 fn a_failing_simulation_shrinks() {
     let (plan, property) = detect(Sabotage::DropSyncs, &[], 20, |_| true);
-    let shrunk = shrink(&plan, |_| Clients::default()).expect("the simulation fails");
+    let run = |scenario| World::of_scenario(scenario, Clients::default()).run();
+    let shrunk = shrink(&plan.clone().into(), run, u64::MAX).expect("the simulation fails");
     assert_eq!(shrunk.failure.property, property);
     assert!(shrunk.faults.len() < plan.faults.len(), "{shrunk:?} of {:?}", plan.faults);
     let failure =

@@ -1,8 +1,7 @@
 //! Faults that stay. These campaigns leave out the random faults before the outage, so they can run many seeds.
 
 use crate::support::Clients;
-use driftless_sim::internal::{fault_count, on_hosts, world_of_groups};
-use driftless_sim::{Campaign, Outcome, RunReport, Scenario};
+use driftless_sim::{Campaign, Outcome, RunReport, Scenario, World};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 /// Runs the outages of the first seeds, until one fails.
@@ -14,10 +13,10 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario, padding: usize) {
         scenario.distance.losses.clear();
         scenario.plan.active_us = 6 * scenario.plan.election_timeout_us;
         // Hosts with a hundred groups would take most of the time.
-        if fault_count(&scenario) == 0 || scenario.plan.seed % 17 == 3 || has_failed.load(Relaxed) {
+        if scenario.fault_count() == 0 || scenario.plan.seed % 17 == 3 || has_failed.load(Relaxed) {
             return Outcome { report: RunReport::default(), trace: 0, failure: None };
         }
-        world_of_groups(adapt(scenario), || Clients::with_padding(padding)).run()
+        World::of_groups(adapt(scenario), || Clients::with_padding(padding)).run()
     };
     let verdict = Campaign::new(0, seeds)
         .run_scenarios(run, |progress| has_failed.store(progress.failed > 0, Relaxed));
@@ -34,5 +33,5 @@ fn a_group_serves_while_faults_last() {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn hosts_serve_while_faults_last() {
-    campaign(970, on_hosts, 600);
+    campaign(970, Scenario::on_hosts, 600);
 }

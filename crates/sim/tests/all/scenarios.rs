@@ -1,9 +1,8 @@
 //! The two drawings: plans never change, and scenarios combine all kinds of faults.
 
 use crate::support::Clients;
-use driftless_sim::internal::{fault_count, on_hosts, world_of_groups};
+use driftless_sim::internal::shrink;
 use driftless_sim::plan::{Fault, Impairment, ImpairmentKind, PlannedFault, Sabotage, Target};
-use driftless_sim::shrink::shrink_scenario;
 use driftless_sim::{Distance, PacketLoss, Plan, RunReport, Scenario, Situation, World};
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -84,13 +83,13 @@ fn each_impairment_reaches_single_members_and_hosts() {
         faults: Vec::new(),
         ..Plan::draw(1)
     };
-    for healthy in [plan.clone().into(), on_hosts(plan.into())] {
+    for healthy in [plan.clone().into(), Scenario::from(plan).on_hosts()] {
         let report_with = |kind: Option<ImpairmentKind>| {
             let mut scenario: Scenario = healthy.clone();
             scenario
                 .impairments
                 .extend(kind.map(|kind| Impairment::new(2_000_000..active_us, kind)));
-            let outcome = world_of_groups(scenario, Clients::default).run();
+            let outcome = World::of_groups(scenario, Clients::default).run();
             assert_eq!(outcome.failure, None, "{kind:?}");
             outcome.report
         };
@@ -113,7 +112,7 @@ fn each_impairment_reaches_single_members_and_hosts() {
         let mut restarts = 0;
         let count =
             |line: &str| restarts += u64::from(line.contains(" 8.000000 s  member 1 starts"));
-        let outcome = world_of_groups(scenario, Clients::default).narrated(Box::new(count)).run();
+        let outcome = World::of_groups(scenario, Clients::default).narrated(Box::new(count)).run();
         assert_eq!(outcome.failure, None);
         assert_eq!(restarts, 1);
     }
@@ -134,9 +133,9 @@ fn shrinking_keeps_the_impairment_that_a_failure_needs_and_removes_all_other_fau
             .push(Impairment::new(from_us..from_us + 1, ImpairmentKind::FailedMachine { member }));
     }
     let run = |scenario| World::of_scenario(scenario, Clients::default()).run();
-    let shrunk = shrink_scenario(&scenario, run, 100).expect("a restarted member forgets its vote");
+    let shrunk = shrink(&scenario, run, 100).expect("a restarted member forgets its vote");
     let smallest = scenario.with_faults(&shrunk.faults);
-    assert_eq!(fault_count(&smallest), 1, "{smallest:?}");
+    assert_eq!(smallest.fault_count(), 1, "{smallest:?}");
     assert!(matches!(smallest.impairments[0].kind, ImpairmentKind::FailedMachine { .. }));
 }
 

@@ -1,7 +1,8 @@
 //! State machines that do not finish a batch for seconds, together with the other faults.
 
 use crate::support::Clients;
-use driftless_sim::{Observation, Observer, Plan, World};
+use driftless_sim::internal::{Observation, Observer};
+use driftless_sim::{Plan, World};
 
 /// Whether a leader has handed over because of its state machine.
 struct HasHandedOver(bool);

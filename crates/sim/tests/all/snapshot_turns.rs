@@ -1,9 +1,10 @@
 //! Members take turns at slow snapshots, and a leader with a stalled disk hands over only if that helps.
 
 use crate::support::Clients;
-use driftless_sim::node::raft::{NodeId, Term};
+use driftless_node::raft::{NodeId, Term};
+use driftless_sim::internal::{Observation, Observer};
 use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{Observation, Observer, Plan, World};
+use driftless_sim::{Plan, World};
 use std::collections::{BTreeMap, BTreeSet};
 
 const SLOW_SNAPSHOTS: u64 = 800_000_000;

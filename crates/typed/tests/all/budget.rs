@@ -9,7 +9,7 @@ use driftless_node::{Lineage, Members};
 use driftless_typed::wire::{self, Request};
 use driftless_typed::{
     Admitted, App, Budget, CallError, ClientAddress, Context, Cursor, Events, Limits, Origin, Port,
-    PortMember, Ticket, Typed,
+    PortMember, Ticket, Typed, cursor_of,
 };
 use serde::{Deserialize, Serialize};
 use std::task::Waker;
@@ -64,7 +64,7 @@ impl PortMember for Member {
         Err(CallError::Busy)
     }
     fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor {
-        self.machine.reader().cursor(topic, after)
+        cursor_of(&self.machine.reader(), topic, after)
     }
     fn request(&mut self, ticket: Ticket, _: Option<Bytes>, _: Time) {
         self.barriers.push(ticket);

@@ -6,7 +6,7 @@
 
 use driftless_kv::lease::{LeaseChanges, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Reader, Reply, Response};
-use driftless_sim::node::raft::NodeId;
+use driftless_node::raft::NodeId;
 use driftless_sim::plan::Fault;
 use driftless_sim::random::Random;
 use driftless_sim::{Ask, AskResult, Host, Plan};

@@ -14,9 +14,9 @@ use driftless_kv::{
     KeyValue, PutRequest, RangeRequest, Reader, Reply, RequestOp, Response, ResponseOp, Store,
     TxnRequest,
 };
+use driftless_node::raft::NodeId;
 use driftless_sim::history::{History, Outcome};
 use driftless_sim::linearizable::Model;
-use driftless_sim::node::raft::NodeId;
 use driftless_sim::random::Random;
 use driftless_sim::{Ask, Host, Plan, Request, Workload};
 use leases::Leases;
@@ -358,7 +358,7 @@ impl Workload<Store> for KvWorkload {
     /// Members may encode the same state differently in snapshots, but the readable content
     /// must be the same.
     fn digest(&self, machine: &mut Store) -> u64 {
-        use driftless_sim::node::machine::StateMachine as _;
+        use driftless_node::machine::StateMachine as _;
         let hash = machine.reader().hash_all().expect("the latest revision is always there");
         hash.hash ^ (hash.revision as u64).rotate_left(32) ^ hash.compact_revision as u64
     }

@@ -2,14 +2,14 @@
 //! steps of the page.
 
 use driftless_kv::{Command, PutRequest, RequestOp};
+use driftless_node::codec::{Entry, EntryKind, PeerFrame};
+use driftless_node::command_in;
+use driftless_node::log::Record;
+use driftless_node::raft::Ticket;
 use driftless_play::recording::{Content, Letter, Trigger, Write};
 use driftless_play::{DiskView, ProcessView, Recording, ServerView};
-use driftless_sim::node::codec::{Entry, EntryKind, PeerFrame};
-use driftless_sim::node::command_in;
-use driftless_sim::node::log::Record;
-use driftless_sim::node::raft::Ticket;
-use driftless_sim::observer::{EventKind, MemberView, StepInput};
-use driftless_sim::{Failure, Observation, Observer, Plan, Property};
+use driftless_sim::internal::{EventKind, MemberView, Observation, Observer, StepInput};
+use driftless_sim::{Failure, Plan, Property};
 use serde_json::{Map, Value, json};
 
 /// As many steps as the page shows without a delay: a few seconds of a run.

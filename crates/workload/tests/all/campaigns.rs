@@ -1,7 +1,6 @@
 //! The campaigns of hosts, and of the search for new seeds.
 
 use driftless_sim::Campaign;
-use driftless_sim::internal::on_hosts;
 use driftless_workload::run_campaign;
 use driftless_workload::search::search;
 
@@ -16,6 +15,6 @@ fn a_search_runs_all_three_campaigns() {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn simulations_of_hosts_succeed() {
-    let verdict = run_campaign(&Campaign::new(0, 30), &on_hosts, &|_| {});
+    let verdict = run_campaign(&Campaign::new(0, 30), &driftless_sim::Scenario::on_hosts, &|_| {});
     assert_eq!(verdict.failures, []);
 }

@@ -1,7 +1,8 @@
 //! Recordings are consistent, show the state of the simulator, and end with what it found.
 
+use driftless_sim::internal::{Observation, Observer};
 use driftless_sim::plan::Sabotage;
-use driftless_sim::{Observation, Observer, Outcome, Plan};
+use driftless_sim::{Outcome, Plan};
 use driftless_workload::{STEPS_MAX, SimRecorder, StoreRun, run_store};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use driftless_kv::{Command, MemberAttributes, Store};
-use driftless_sim::node::machine::{AppliedPosition, Batch, StateMachine as _};
+use driftless_node::machine::{AppliedPosition, Batch, StateMachine as _};
 use driftless_sim::plan::Sabotage;
 use driftless_sim::{Campaign, Plan, Situation};
 use driftless_workload::{StoreRun, run_campaign, run_store};

@@ -2,6 +2,7 @@
 
 use super::{Command, Members, connect, until};
 use driftless::NodeId;
+use driftless_typed::client_address_of;
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ async fn a_timer_fires_and_a_client_is_served_while_a_read_blocks_the_leader() {
     members.cluster.options = driftless::NodeOptions::new;
     let running = members.start_all();
     let handle = |id: NodeId| running[id.0 as usize - 1].handle();
-    let knows_all = |at| (1..=3).all(|id| handle(at).reader().client_address(id).is_some());
+    let knows_all = |at| (1..=3).all(|id| client_address_of(handle(at).reader(), id).is_some());
     until("the members announce their addresses", async || {
         [1, 2, 3].map(NodeId).into_iter().all(knows_all)
     })

@@ -3,6 +3,7 @@
 use super::{Command, Counter, Members, connect, proxy, until};
 use driftless::{CallError, Client, ClusterId, RequestId, StartError};
 use driftless_harness::with_stretched_times_async;
+use driftless_typed::client_address_of;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -33,7 +34,8 @@ async fn assert_each_count_once(tasks: JoinSet<Vec<u64>>, first: u64) {
 async fn a_client_that_knows_one_member_outlives_each_of_them() {
     let members = Members::new(3);
     let mut running = members.start_all();
-    let knows_all = || (1..=3).all(|id| running[0].handle().reader().client_address(id).is_some());
+    let knows_all =
+        || (1..=3).all(|id| client_address_of(running[0].handle().reader(), id).is_some());
     until("the members announce their addresses", async || knows_all()).await;
     let client = connect(&members.clients[0]).await;
     for round in 0..6 {
@@ -150,7 +152,8 @@ async fn bad_requests_are_refused_before_the_log() {
     let client = connect(&members.clients[0]).await;
     client.call(Command::Add(1)).await.unwrap();
     let handle = member.handle();
-    until("the address is announced", async || handle.reader().client_address(1).is_some()).await;
+    until("the address is announced", async || client_address_of(handle.reader(), 1).is_some())
+        .await;
     let commands = handle.metrics().proposals;
 
     let invalid = Err(CallError::Invalid("add more than 0".into()));

@@ -3,6 +3,7 @@
 use super::proxy::{self, Faults};
 use super::{Command, Counter, Members, connect};
 use driftless::{CallError, Notice, Subscription};
+use driftless_typed::steps_of;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -103,7 +104,7 @@ async fn ten_thousand_waiters_of_one_client_add_no_entries_and_hold_up_no_call()
     let member = members.start(1, |port| port);
     let client = connect(&members.clients[0]).await;
     client.call(Command::Add(1)).await.unwrap();
-    let steps = || member.handle().reader().steps();
+    let steps = || steps_of(member.handle().reader());
     let (mut subscribing, mut waiting, before) = (JoinSet::new(), JoinSet::new(), steps());
     for number in 0..10_000 {
         let client = client.clone();

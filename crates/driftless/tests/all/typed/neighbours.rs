@@ -4,7 +4,7 @@ use super::{Members, until};
 use driftless::{AgreedTime, App, Bytes, Client, ClientPort, Context, Events, Handle};
 use driftless::{ClusterId, LocalCluster, NodeId, Notice, Queries, Running, Typed};
 use driftless_typed::wire::{self, Request};
-use driftless_typed::{Origin, encode_request, reply_in};
+use driftless_typed::{Origin, client_address_of, encode_request, reply_in};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -281,7 +281,8 @@ async fn an_idle_client_learns_the_advertised_address_and_reconnects_there() {
     let elsewhere = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = elsewhere.local_addr().unwrap().to_string();
     let member = start(ClientPort::new(&members.clients[0]).advertise(address)).unwrap();
-    until("it is announced", async || member.handle().reader().client_address(1).is_some()).await;
+    until("it is announced", async || client_address_of(member.handle().reader(), 1).is_some())
+        .await;
     let _client = connect(&members.clients[0]).await;
     member.stop().await;
     tokio::time::timeout(PATIENCE, elsewhere.accept()).await.unwrap().unwrap();
