@@ -1,7 +1,6 @@
 //! The kinds of failures of progress. Shrinking keeps the kind, and a search sorts its failures by it.
 //!
-//! [`Failure`] and [`Property`] are released and cannot grow, so the description of a failure begins with the
-//! sentence of its kind.
+//! The description of a [`Failure`] begins with the sentence of its kind.
 
 use crate::property::{Breach, Failure, Property};
 use std::fmt::Display;

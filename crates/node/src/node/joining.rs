@@ -3,8 +3,7 @@
 //!
 //! It knows no leader before it is a member. So it asks all peers that it reaches, and each of them
 //! requests the change as it would for a client. The requests are repeated until the log shows their
-//! effect, and their replies are ignored. Members of earlier releases refuse the request of a node
-//! that is not a member, but as leaders they make both changes.
+//! effect, and their replies are ignored.
 
 use crate::node::Node;
 use crate::port::{Action, MemberChange};

@@ -1,7 +1,7 @@
 //! Each member sends its facts to the leader, which replies with those of the others.
 //!
-//! The leader of an earlier release replies with nothing. The time of the exchange is the member's round
-//! trip to the leader, on the connections that replication uses.
+//! The time of the exchange is the member's round trip to the leader, on the connections that
+//! replication uses.
 
 use super::{Diagnosis, SECOND, millis};
 use crate::backend::Backend;
@@ -119,7 +119,7 @@ impl<B: Backend> Diagnosis<B> {
         let reply = self.member.backend().ask_leader(request, began + REPLY_TIMEOUT).await;
         let Ok(reply) = reply else {
             let mut others = self.others.lock();
-            // The leader of an earlier release refuses the request at once.
+            // A request that is refused at once says nothing about the network.
             let count = others.round_trips(Some(leader)).unanswered + 1;
             others.unanswered = (began.elapsed() >= SECOND).then_some((leader, count));
             return;

@@ -1,7 +1,7 @@
 //! The wall clock of the leader, by which all members date `simple` tokens. Their own clocks may differ.
 //!
-//! A member reads that clock before it issues a token, and before it refuses one. The leader of an earlier release
-//! replies with nothing, and the member then keeps its estimate.
+//! A member reads that clock before it issues a token, and before it refuses one. Without a reply, it keeps its
+//! estimate.
 
 use crate::backend::Backend;
 use bytes::Bytes;
