@@ -10,7 +10,6 @@ use driftless_etcd_files::schema::Member;
 use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
 use driftless_takeover::restored_cluster_id;
 use std::collections::BTreeMap;
-use std::path::Path;
 
 /// The members of a new cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -121,20 +120,10 @@ impl NewCluster {
 
 impl Backup {
     /// Creates the data directory of the member `name`, which starts with the content of this backup.
-    /// All members need the same backup and the same cluster. Returns the member ID.
+    /// All members need the same backup and the same cluster. Reserve `target` before you read the backup.
+    ///
+    /// Returns the member ID, and the checksum of the state, which all members need.
     pub fn create_member(
-        self,
-        name: &str,
-        cluster: &NewCluster,
-        directory: &Path,
-    ) -> Result<u64, BackupError> {
-        let target = RestoreTarget::reserve(directory).map_err(BackupError::Create)?;
-        self.create_member_in(name, cluster, target).map(|(id, _)| id)
-    }
-
-    /// Creates a member's files in a directory that was reserved before the backup was read. Also
-    /// returns the checksum of the state, which all members need.
-    pub fn create_member_in(
         mut self,
         name: &str,
         cluster: &NewCluster,

@@ -74,18 +74,14 @@ impl Backup {
     }
 
     /// Reads only the users and roles of a snapshot file, whose checksum was verified.
-    pub fn users_of_snapshot(path: &Path) -> Result<AuthTable, BackupError> {
+    pub(crate) fn users_of_snapshot(path: &Path) -> Result<AuthTable, BackupError> {
         DatabaseFile::unverified(path)?.users()
     }
 
     /// Reads the data directory of a stopped etcd: its database, and the entries of the write-ahead log
     /// that the database does not contain.
-    pub fn of_data_directory(directory: &Path, options: &LoadOptions) -> Result<Self, BackupError> {
-        Self::of_data_directory_in(directory, options, &temp_dir())
-    }
-
-    /// Reads the data directory of a stopped etcd, with the temporary file in `values_directory`.
-    pub fn of_data_directory_in(
+    /// The temporary file is in `values_directory`.
+    pub fn of_data_directory(
         directory: &Path,
         options: &LoadOptions,
         values_directory: &Path,

@@ -44,7 +44,7 @@ impl Bounds {
     pub const NOTHING: Self = Self::each(0, 0);
 
     /// All actions may occur any number of times.
-    pub const UNLIMITED: Self = Self::each(u64::MAX, Self::ANY);
+    pub(crate) const UNLIMITED: Self = Self::each(u64::MAX, Self::ANY);
 
     const fn each(term_max: u64, times: u8) -> Self {
         Self {

@@ -97,6 +97,6 @@ pub use mutation::{Mutation, step};
 pub use replay::{ReplayError, replay};
 pub use rules::{ClockStep, Rules};
 pub use search::{Counterexample, Limits, SearchReport, Step, search};
-pub use setup::{disk, empty_disk};
-pub use state::{NEW_DISK, State};
+pub use setup::disk;
+pub use state::State;
 pub use violation::{Invariant, Violation};

@@ -27,7 +27,7 @@ pub fn disk(membership: &Membership, term: u64, vote: Option<u64>, log: &[TermRa
 }
 
 /// The disk of a process that does not belong to a cluster yet.
-pub fn empty_disk() -> Restored {
+pub(crate) fn empty_disk() -> Restored {
     Restored { trail: LogTerms::of(Membership::default()), ..Restored::default() }
 }
 
@@ -172,7 +172,7 @@ impl State {
 
     /// Drops all messages in flight.
     #[must_use]
-    pub fn without_messages(mut self) -> Self {
+    pub(crate) fn without_messages(mut self) -> Self {
         let lost: Vec<String> = self
             .messages()
             .map(|envelope| format!("quietly drop {}", story::sent(envelope)))
@@ -202,7 +202,7 @@ impl State {
 
     /// Delivers messages and completes writes until `is_done`, or until nothing is left to do.
     #[must_use]
-    pub fn settled_until(mut self, is_done: impl Fn(&Self) -> bool) -> Self {
+    pub(crate) fn settled_until(mut self, is_done: impl Fn(&Self) -> bool) -> Self {
         while !is_done(&self) {
             let next = self.enabled().into_iter().find(|action| {
                 matches!(

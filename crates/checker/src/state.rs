@@ -42,7 +42,7 @@ pub struct State {
 }
 
 /// The incarnation of the disk that replaces a lost disk.
-pub const NEW_DISK: u64 = 7;
+pub(crate) const NEW_DISK: u64 = 7;
 
 impl State {
     /// The members, in order.

@@ -5,7 +5,7 @@ use crate::output::print;
 use crate::owner::KeepOwner;
 use clap::Args;
 use driftless_backup::hand_back::{
-    ClusterVersion, HandBackError, HandBackOptions, HandedBack, Written, hand_back_with,
+    ClusterVersion, HandBackError, HandBackOptions, HandedBack, Written, hand_back,
 };
 use driftless_data_dir::data_dir::Inventory;
 use std::path::PathBuf;
@@ -64,7 +64,7 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
             inventory.restore_with_same_ids()?
         ))
     });
-    let HandedBack { written, kept } = hand_back_with(&arguments.dir, &options).map_err(failed)?;
+    let HandedBack { written, kept } = hand_back(&arguments.dir, &options).map_err(failed)?;
     let content = written.map(|Written { owner, revision, committed, last }| {
         format!(
             "Member {:x} of cluster {:x} has revision {revision}. Later entries, which etcd's leader \

@@ -37,7 +37,7 @@ impl Endpoint {
     }
 
     /// Whether the scheme requires TLS. `None` without a scheme.
-    pub fn requires_tls(&self) -> Option<bool> {
+    pub(crate) fn requires_tls(&self) -> Option<bool> {
         self.requires_tls
     }
 }

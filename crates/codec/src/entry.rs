@@ -1,7 +1,6 @@
 //! Log entries.
 
 use crate::membership::decode_membership;
-use crate::version::Version;
 use bytes::Bytes;
 use driftless_raft::{MembershipEntry, Position};
 
@@ -31,14 +30,6 @@ pub enum EntryKind {
 }
 
 impl EntryKind {
-    /// The oldest version that can store an entry of this kind.
-    pub fn since(self) -> Version {
-        match self {
-            Self::Versions => Version::AGREEMENT,
-            _ => Version::FIRST,
-        }
-    }
-
     /// The kind with this encoding.
     pub fn from_byte(byte: u8) -> Option<Self> {
         match byte {

@@ -14,7 +14,8 @@
 //! for it.
 
 pub use crate::append::AppendHead;
-pub use crate::frame_parts::{FRAME_BYTES_MAX, FRAME_VERSION, HEADER_BYTES};
+pub(crate) use crate::frame_parts::FRAME_VERSION;
+pub use crate::frame_parts::{FRAME_BYTES_MAX, HEADER_BYTES};
 pub use crate::hello::{BootHistory, DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply, Setup};
 pub use crate::leader_requests::{LeaderReply, LeaderRequestRefusal};
 pub use crate::repair_reply::RepairReply;

@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use driftless_raft::GroupId;
 
 /// The frame format of this program.
-pub const FRAME_VERSION: u8 = 1;
+pub(crate) const FRAME_VERSION: u8 = 1;
 /// Bytes before the body.
 pub const HEADER_BYTES: usize = 20;
 /// The longest frame that is accepted. Text such as `GET `, read as a length, is longer, so a

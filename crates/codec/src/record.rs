@@ -49,7 +49,7 @@ impl Salt {
     }
 
     /// The checksum of `bytes` in this data directory.
-    pub fn checksum(self, bytes: &[u8]) -> u32 {
+    pub(crate) fn checksum(self, bytes: &[u8]) -> u32 {
         crc32c::crc32c_append(self.0, bytes)
     }
 }
@@ -313,7 +313,7 @@ impl EntryHead {
 }
 
 /// Whether a record of `segment` may start here. A quick check without verification.
-pub fn may_begin_record(bytes: &[u8], segment: u64) -> bool {
+pub(crate) fn may_begin_record(bytes: &[u8], segment: u64) -> bool {
     bytes.len() >= HEAD_FIXED && get_u32(bytes, 0) == MAGIC && get_u64(bytes, 16) == segment
 }
 

@@ -70,7 +70,7 @@ impl Reader {
     }
 
     /// Two bytes.
-    pub fn u16(&mut self, what: &'static str) -> Result<u16, DecodeError> {
+    pub(crate) fn u16(&mut self, what: &'static str) -> Result<u16, DecodeError> {
         self.need(2, what)?;
         Ok(self.rest.get_u16_le())
     }
@@ -103,7 +103,7 @@ impl Reader {
     }
 
     /// Exactly `len` bytes, shared.
-    pub fn take(&mut self, len: usize, what: &'static str) -> Result<Bytes, DecodeError> {
+    pub(crate) fn take(&mut self, len: usize, what: &'static str) -> Result<Bytes, DecodeError> {
         self.need(len, what)?;
         Ok(self.rest.split_to(len))
     }

@@ -92,7 +92,7 @@ impl RevisionKey {
     }
 
     /// `None` if the key is invalid.
-    pub fn decode(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         let (revision, mark) = bytes.split_at_checked(REVISION_BYTES)?;
         let is_deletion = match mark {
             [] => false,

@@ -88,6 +88,6 @@ pub use metadata::{
 };
 pub use port::{Factory, HostAction, HostEvent, Import, MemberEvent, Settings, WAKING_MAX};
 pub use report::{HostReport, MachineRange};
-pub use summary::{name_groups, name_hosts, summarise};
+pub use summary::{name_hosts, summarise};
 pub use survey::{Health, MovePlan, Moves, NewGroups, RecoveryPlan, Survey};
 pub use survivor::Survivor;

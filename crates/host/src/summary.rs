@@ -25,7 +25,7 @@ pub fn summarise(texts: &BTreeMap<GroupId, String>) -> String {
 }
 
 /// For example, "groups 1, 2, 3". A long list ends with the number of the others.
-pub fn name_groups(groups: &[GroupId]) -> String {
+pub(crate) fn name_groups(groups: &[GroupId]) -> String {
     let first = name("group", groups.iter().take(IDS_MAX).map(|group| group.0));
     if groups.len() > IDS_MAX {
         format!("{first} and {} more", groups.len() - IDS_MAX)

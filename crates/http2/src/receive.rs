@@ -225,7 +225,6 @@ impl<F: RequestFields> Connection<F> {
             pending: VecDeque::new(),
             end: None,
             is_queued: false,
-            is_stalled: false,
             checks_without_progress: 0,
         });
         self.update_streams_peak();

@@ -115,23 +115,6 @@ impl<F: RequestFields> Connection<F> {
         }
     }
 
-    /// Resets streams with a complete response of which the peer has accepted nothing since the last
-    /// call. A peer that never opens its window would otherwise occupy their memory for ever.
-    /// (Responses that are not complete are exempt: their source waits.)
-    pub fn reset_stalled_responses(&mut self) {
-        let mut stalled = Vec::new();
-        for (key, stream) in self.streams.iter_mut() {
-            let is_waiting = stream.end.is_some() && !stream.pending.is_empty();
-            if is_waiting && std::mem::replace(&mut stream.is_stalled, true) {
-                stalled.push(key);
-            }
-        }
-        for key in stalled {
-            // The request was executed, and some clients would repeat it after `Cancel`.
-            self.reset(key, ErrorCode::EnhanceYourCalm);
-        }
-    }
-
     /// Returns each stream with pending data, and at how many of these checks in a row the peer had accepted
     /// none of it. Waiting for other streams that move is progress.
     pub fn check_unread(&mut self) -> Vec<(StreamKey, u8)> {
@@ -180,7 +163,6 @@ impl<F: RequestFields> Connection<F> {
                 stream.pending[0].advance(bytes);
             }
             stream.send_window.consume(bytes);
-            stream.is_stalled = false;
             stream.checks_without_progress = 0;
             self.has_sent_data = true;
             self.send_window.consume(bytes);

@@ -29,8 +29,6 @@ pub(crate) struct Stream {
     pub(crate) end: Option<ResponseEnd>,
     /// Whether the stream is in the queue of those that can send.
     pub(crate) is_queued: bool,
-    /// Whether no pending data was sent since the last check for stalled responses.
-    pub(crate) is_stalled: bool,
     /// The number of calls of `Connection::check_unread` since the peer has last accepted data.
     pub(crate) checks_without_progress: u8,
 }

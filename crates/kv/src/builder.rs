@@ -2,7 +2,6 @@
 
 use crate::apply::Pinned;
 use crate::auth::AuthTable;
-use crate::command::MemberAttributes;
 use crate::eviction::Eviction;
 use crate::history::Version;
 use crate::machine::Store;
@@ -65,11 +64,6 @@ impl StoreBuilder {
     /// itself.
     pub fn evict_values_to(&mut self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
         self.eviction = Some(Eviction { storage, resident_bytes_max });
-    }
-
-    /// Adds the name and the client URLs of a member.
-    pub fn add_member(&mut self, attributes: MemberAttributes) {
-        self.state.members.insert(attributes.id, attributes);
     }
 
     /// Sets the users and roles.

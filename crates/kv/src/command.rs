@@ -281,7 +281,7 @@ pub enum Command {
 
 impl Command {
     /// Whether the command is accepted when the store has no space left: it stores no value.
-    pub fn frees_space(&self) -> bool {
+    pub(crate) fn frees_space(&self) -> bool {
         match self {
             Self::Put(_) => false,
             Self::Txn(txn) => !txn.puts(),

@@ -92,7 +92,6 @@ pub use reply::{
     ApplyError, CompactionResponse, DeleteRangeResponse, PutResponse, RangeResponse, ReadError,
     Reply, Response, ResponseOp, TxnResponse,
 };
-pub use shared::RevisionHook;
 pub use watch::{Compacted, Events, Follower, RevisionEvents};
 
 // For the server and its backups.

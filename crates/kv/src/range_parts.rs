@@ -56,7 +56,7 @@ impl<'a> RangeParts<'a> {
     }
 
     /// Reads the next part like [`Self::next_part`], without waiting for evicted values.
-    pub fn next_part_unloaded(&mut self) -> Result<Unloaded<RangePart>, ReadError> {
+    pub(crate) fn next_part_unloaded(&mut self) -> Result<Unloaded<RangePart>, ReadError> {
         let state = self.shared.state.read();
         // For each part, because the permission may end between them.
         let rights = state.rights(self.caller.as_deref())?;

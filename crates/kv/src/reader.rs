@@ -97,7 +97,7 @@ impl Reader {
     }
 
     /// Like [`Reader::range`], and calls `pause` between the steps, without the lock.
-    pub fn range_with_pauses(
+    pub(crate) fn range_with_pauses(
         &self,
         request: &RangeRequest,
         mut pause: impl FnMut(),
@@ -347,7 +347,7 @@ impl Reader {
     }
 
     /// Reads events like [`Self::events`], without waiting for evicted values.
-    pub fn events_unloaded(
+    pub(crate) fn events_unloaded(
         &self,
         from_revision: i64,
         revisions_max: usize,
@@ -385,7 +385,7 @@ impl Reader {
     }
 
     /// Reads [`Self::prev_kv`] for several events, without waiting for evicted values.
-    pub fn prev_kvs_unloaded<'a>(
+    pub(crate) fn prev_kvs_unloaded<'a>(
         &self,
         events: impl IntoIterator<Item = &'a Event>,
     ) -> Unloaded<Vec<Option<KeyValue>>> {

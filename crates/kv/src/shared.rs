@@ -18,7 +18,7 @@ use std::time::Duration;
 pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_micros(500);
 
 /// Called with the new revision of the store after a change.
-pub type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
+pub(crate) type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
 
 /// The state shared by the store and its readers.
 pub(crate) struct Shared {

@@ -156,11 +156,6 @@ impl<D: Disk> Log<D> {
         self.poisoned
     }
 
-    /// The identity of the data directory.
-    pub fn identity(&self) -> &Identity {
-        &self.identity
-    }
-
     pub(crate) fn active(&self) -> &Segment<D::File> {
         self.segments.back().expect("there is always an active segment")
     }

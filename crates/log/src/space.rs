@@ -45,14 +45,8 @@ impl<D: Disk> Log<D> {
         self.room_for(self.disk_space())
     }
 
-    /// Whether a snapshot should be taken early, so that the log shrinks before the disk is
-    /// full.
-    pub fn wants_snapshot(&self) -> bool {
-        self.room_and_wants_snapshot().1
-    }
-
-    /// [`Log::room`] and [`Log::wants_snapshot`], with one query of the file system. Both are needed
-    /// after each append, while its clients wait.
+    /// [`Log::room`], and whether a snapshot should be taken early, so that the log shrinks before the
+    /// disk is full. Both are needed after each append, so they share one query of the file system.
     pub fn room_and_wants_snapshot(&self) -> (Room, bool) {
         let (space, low_bytes) = (self.disk_space(), self.options.low_space_bytes);
         let wants_snapshot = !self.poisoned
@@ -109,7 +103,7 @@ impl<D: Disk> Log<D> {
     }
 
     /// The total size of records with payloads that still fit.
-    pub fn room_bytes(&self) -> u64 {
+    pub(crate) fn room_bytes(&self) -> u64 {
         self.room_within(self.disk_space())
     }
 

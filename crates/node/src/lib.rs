@@ -46,9 +46,9 @@ mod timekeeper;
 
 pub use apply::portable::{ContinuedLog, PortableEntry};
 pub use apply::replay::Replay;
-pub use apply::restored_state::add_removed;
-pub use apply::restored_state::{RestoredState, restored_state, restored_state_of};
-pub use apply::restored_state::{continued_state, versions_in};
+pub use apply::restored_state::{
+    RestoredState, add_removed, continued_state, restored_state, versions_in,
+};
 pub use comparison::{Comparison, ComparisonDone, ComparisonJob};
 pub use driftless_codec as codec;
 pub use driftless_log as log;
@@ -57,7 +57,7 @@ pub use driftless_raft as raft;
 pub use envelope::command_in;
 #[doc(inline)]
 pub use node::Node;
-pub use node::leadership::successors::{Preference, Priority};
+pub use node::leadership::successors::Priority;
 pub use node::machine_port::{applied_position, apply_detached, apply_inline, try_apply_inline};
 pub use node::member_changes::Readmission;
 pub use node::shared::Memory;

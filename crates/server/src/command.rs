@@ -18,7 +18,7 @@ pub const DATA_LOST: u8 = 5;
 
 /// The exit code if the options or the data directory must be changed before the member can
 /// start. A supervisor should not restart it.
-pub const WRONG_CONFIGURATION: u8 = 2;
+pub(crate) const WRONG_CONFIGURATION: u8 = 2;
 
 /// Runs `serve` with these arguments (those after `serve`) and the environment of this
 /// process. Messages go to standard error, or to `--log-outputs`.

@@ -22,21 +22,23 @@ pub fn range(request: pb::RangeRequest) -> Result<kv::RangeRequest, Status> {
 }
 
 /// Converts and checks a put request.
-pub fn put(request: pb::PutRequest) -> Result<kv::PutRequest, Status> {
+pub(crate) fn put(request: pb::PutRequest) -> Result<kv::PutRequest, Status> {
     let put = store::put(request);
     kv::check::check_put(&put)?;
     Ok(put)
 }
 
 /// Converts and checks a delete request.
-pub fn delete_range(request: pb::DeleteRangeRequest) -> Result<kv::DeleteRangeRequest, Status> {
+pub(crate) fn delete_range(
+    request: pb::DeleteRangeRequest,
+) -> Result<kv::DeleteRangeRequest, Status> {
     let delete = store::delete_range(request);
     kv::check::check_delete_range(&delete)?;
     Ok(delete)
 }
 
 /// Converts and checks a transaction, including nested ones.
-pub fn txn(request: pb::TxnRequest, ops_max: usize) -> Result<kv::TxnRequest, Status> {
+pub(crate) fn txn(request: pb::TxnRequest, ops_max: usize) -> Result<kv::TxnRequest, Status> {
     // Check the message first: etcd's order of errors includes values that the store's types
     // cannot represent.
     check_txn(&request, ops_max)?;
@@ -105,10 +107,10 @@ impl From<InvalidRequest> for Status {
 }
 
 /// The default of `--max-txn-ops`.
-pub const TXN_OPS_MAX: usize = TXN_OPS_MAX_DEFAULT;
+pub(crate) const TXN_OPS_MAX: usize = TXN_OPS_MAX_DEFAULT;
 
 /// Converts a key-value pair.
-pub fn key_value(kv: kv::KeyValue) -> pb::KeyValue {
+pub(crate) fn key_value(kv: kv::KeyValue) -> pb::KeyValue {
     pb::KeyValue {
         key: kv.key,
         create_revision: kv.create_revision,
@@ -138,17 +140,20 @@ pub fn range_response(
 }
 
 /// Converts the permission of a request.
-pub fn key_permission(permission: pb::Permission) -> Result<kv::auth::Permission, Status> {
+pub(crate) fn key_permission(permission: pb::Permission) -> Result<kv::auth::Permission, Status> {
     Ok(store::key_permission(permission).ok_or(AuthError::InvalidManagement)?)
 }
 
 /// Converts a put response.
-pub fn put_response(response: kv::PutResponse, header: pb::ResponseHeader) -> pb::PutResponse {
+pub(crate) fn put_response(
+    response: kv::PutResponse,
+    header: pb::ResponseHeader,
+) -> pb::PutResponse {
     pb::PutResponse { header: Some(header), prev_kv: response.prev_kv.map(key_value) }
 }
 
 /// Converts a delete response.
-pub fn delete_range_response(
+pub(crate) fn delete_range_response(
     response: kv::DeleteRangeResponse,
     header: pb::ResponseHeader,
 ) -> pb::DeleteRangeResponse {
@@ -160,7 +165,10 @@ pub fn delete_range_response(
 }
 
 /// Converts a transaction response.
-pub fn txn_response(response: kv::TxnResponse, header: pb::ResponseHeader) -> pb::TxnResponse {
+pub(crate) fn txn_response(
+    response: kv::TxnResponse,
+    header: pb::ResponseHeader,
+) -> pb::TxnResponse {
     pb::TxnResponse {
         header: Some(header),
         succeeded: response.succeeded,

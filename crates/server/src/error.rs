@@ -74,7 +74,7 @@ impl ServeError {
 
     /// Whether the log is damaged beyond what other members can repair: see
     /// [`DATA_LOST`](crate::DATA_LOST).
-    pub fn is_data_lost(&self) -> bool {
+    pub(crate) fn is_data_lost(&self) -> bool {
         match self {
             Self::Start(StartError::Data { error, .. }) => matches!(error, OpenError::Damaged(_)),
             Self::Start(StartError::Node(error)) => {
@@ -87,7 +87,7 @@ impl ServeError {
     /// Whether the options or the data directory must be changed before this member can start:
     /// see [`WRONG_CONFIGURATION`](crate::WRONG_CONFIGURATION). Errors that may disappear without
     /// that, because of another process or member, are not included.
-    pub fn is_wrong_configuration(&self) -> bool {
+    pub(crate) fn is_wrong_configuration(&self) -> bool {
         let is_forbidden = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
         match self {
             Self::Config(_) => true,

@@ -47,7 +47,7 @@ mod version;
 mod yielding;
 
 pub use backend::{Backend, LeaderRequestHandler};
-pub use command::{DATA_LOST, WRONG_CONFIGURATION, preflight_command, serve_command};
+pub use command::{DATA_LOST, preflight_command, serve_command};
 pub use config::variables::{CLIENT_VARIABLES, variable_warnings};
 pub use edge::{
     ClientPort, ConnectionLimits, Encryption, HttpAccess, Listener, UnixSocket, serve_connections,
@@ -55,8 +55,5 @@ pub use edge::{
 pub use error::{OriginError, ServeError};
 pub use metrics::Metrics;
 pub use serve::{run, serve};
-pub use service::{
-    AuthOptions, Identity, JwtKeys, Limits, ParentToken, Services, TokenType, render_metrics,
-};
+pub use service::{AuthOptions, Identity, Limits, Services, TokenType, render_metrics};
 pub use status::{Code, Status};
-pub use version::ETCD_VERSION;

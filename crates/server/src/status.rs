@@ -27,12 +27,12 @@ pub struct Status {
 
 impl Status {
     /// A status with a fixed text.
-    pub const fn new(code: Code, message: &'static str) -> Self {
+    pub(crate) const fn new(code: Code, message: &'static str) -> Self {
         Self { code, message: Cow::Borrowed(message) }
     }
 
     /// A status with a formatted text.
-    pub fn with(code: Code, message: String) -> Self {
+    pub(crate) fn with(code: Code, message: String) -> Self {
         Self { code, message: Cow::Owned(message) }
     }
 
@@ -40,177 +40,183 @@ impl Status {
     pub const DEADLINE_EXCEEDED: Self =
         Self::new(Code::DeadlineExceeded, "context deadline exceeded");
     /// A key is empty.
-    pub const EMPTY_KEY: Self = Self::new(Code::InvalidArgument, "etcdserver: key is not provided");
+    pub(crate) const EMPTY_KEY: Self =
+        Self::new(Code::InvalidArgument, "etcdserver: key is not provided");
     /// `ignore_value` or `ignore_lease` for a missing key, or an empty operation.
-    pub const KEY_NOT_FOUND: Self = Self::new(Code::InvalidArgument, "etcdserver: key not found");
+    pub(crate) const KEY_NOT_FOUND: Self =
+        Self::new(Code::InvalidArgument, "etcdserver: key not found");
     /// A value together with `ignore_value`.
-    pub const VALUE_PROVIDED: Self =
+    pub(crate) const VALUE_PROVIDED: Self =
         Self::new(Code::InvalidArgument, "etcdserver: value is provided");
     /// A lease together with `ignore_lease`.
-    pub const LEASE_PROVIDED: Self =
+    pub(crate) const LEASE_PROVIDED: Self =
         Self::new(Code::InvalidArgument, "etcdserver: lease is provided");
     /// A transaction has too many operations.
-    pub const TOO_MANY_OPS: Self =
+    pub(crate) const TOO_MANY_OPS: Self =
         Self::new(Code::InvalidArgument, "etcdserver: too many operations in txn request");
     /// A transaction writes a key twice.
-    pub const DUPLICATE_KEY: Self =
+    pub(crate) const DUPLICATE_KEY: Self =
         Self::new(Code::InvalidArgument, "etcdserver: duplicate key given in txn request");
     /// An unknown sort order or target.
-    pub const INVALID_SORT_OPTION: Self =
+    pub(crate) const INVALID_SORT_OPTION: Self =
         Self::new(Code::InvalidArgument, "etcdserver: invalid sort option");
     /// The request exceeds `--max-request-bytes`.
-    pub const REQUEST_TOO_LARGE: Self =
+    pub(crate) const REQUEST_TOO_LARGE: Self =
         Self::new(Code::InvalidArgument, "etcdserver: request is too large");
     /// The revision has been compacted.
-    pub const COMPACTED: Self = Self::new(Code::OutOfRange, error_texts::COMPACTED);
+    pub(crate) const COMPACTED: Self = Self::new(Code::OutOfRange, error_texts::COMPACTED);
     /// The revision does not exist yet.
-    pub const FUTURE_REV: Self =
+    pub(crate) const FUTURE_REV: Self =
         Self::new(Code::OutOfRange, "etcdserver: mvcc: required revision is a future revision");
     /// The disk is full, or the store has reached its quota.
     pub const NO_SPACE: Self =
         Self::new(Code::ResourceExhausted, "etcdserver: mvcc: database space exceeded");
     /// The lease does not exist.
-    pub const LEASE_NOT_FOUND: Self =
+    pub(crate) const LEASE_NOT_FOUND: Self =
         Self::new(Code::NotFound, "etcdserver: requested lease not found");
     /// A lease with this ID exists.
-    pub const LEASE_EXISTS: Self =
+    pub(crate) const LEASE_EXISTS: Self =
         Self::new(Code::FailedPrecondition, "etcdserver: lease already exists");
     /// The TTL exceeds etcd's maximum.
-    pub const LEASE_TTL_TOO_LARGE: Self =
+    pub(crate) const LEASE_TTL_TOO_LARGE: Self =
         Self::new(Code::OutOfRange, "etcdserver: too large lease TTL");
     /// Members of an earlier version cannot execute the commands for leases.
-    pub const LEASES_NOT_AGREED: Self =
+    pub(crate) const LEASES_NOT_AGREED: Self =
         Self::new(Code::Unavailable, error_texts::LEASES_NOT_AGREED);
     /// Too many requests are in progress. The code is etcd's.
-    pub const TOO_MANY_REQUESTS: Self = Self::new(Code::Unknown, "etcdserver: too many requests");
+    pub(crate) const TOO_MANY_REQUESTS: Self =
+        Self::new(Code::Unknown, "etcdserver: too many requests");
     /// Authentication is disabled.
-    pub const AUTH_NOT_ENABLED: Self =
+    pub(crate) const AUTH_NOT_ENABLED: Self =
         Self::new(Code::FailedPrecondition, error_texts::AUTH_NOT_ENABLED);
     /// A name or a password is wrong.
-    pub const AUTH_FAILED: Self = Self::new(
+    pub(crate) const AUTH_FAILED: Self = Self::new(
         Code::InvalidArgument,
         "etcdserver: authentication failed, invalid user ID or password",
     );
     /// A token is unknown or has expired.
-    pub const INVALID_AUTH_TOKEN: Self =
+    pub(crate) const INVALID_AUTH_TOKEN: Self =
         Self::new(Code::Unauthenticated, "etcdserver: invalid auth token");
     /// The request to grant a permission contains none.
-    pub const PERMISSION_NOT_GIVEN: Self =
+    pub(crate) const PERMISSION_NOT_GIVEN: Self =
         Self::new(Code::InvalidArgument, "etcdserver: permission not given");
     /// Members of an earlier version cannot execute the commands for users and roles.
-    pub const AUTH_NOT_AGREED: Self = Self::new(
+    pub(crate) const AUTH_NOT_AGREED: Self = Self::new(
         Code::Unavailable,
         "driftless: users and roles are available when all members run this version or a newer one, and \
          are connected",
     );
     /// Members of an earlier version cannot execute the commands of standby clusters.
-    pub const STANDBY_NOT_AGREED: Self = Self::new(
+    pub(crate) const STANDBY_NOT_AGREED: Self = Self::new(
         Code::Unavailable,
         "driftless: a cluster can be a standby when all members run this version or a newer one, and \
          are connected",
     );
     /// A standby cluster accepts only the changes of its source.
-    pub const STANDBY: Self = Self::new(
+    pub(crate) const STANDBY: Self = Self::new(
         Code::FailedPrecondition,
         "driftless: this cluster is a standby of another one, and accepts only its changes: write \
          there, or end this with `driftless follow --switch`",
     );
     /// The cluster is no standby.
-    pub const NOT_STANDBY: Self = Self::new(
+    pub(crate) const NOT_STANDBY: Self = Self::new(
         Code::FailedPrecondition,
         "driftless: this cluster is no standby, and accepts writes of its clients",
     );
     /// Only an empty cluster can become a standby.
-    pub const NOT_EMPTY: Self = Self::new(
+    pub(crate) const NOT_EMPTY: Self = Self::new(
         Code::FailedPrecondition,
         "driftless: only an empty cluster can become a standby, and this one has data or follows \
          another source: start its members with empty data directories",
     );
     /// No leader is known.
-    pub const NO_LEADER: Self = Self::new(Code::Unavailable, error_texts::NO_LEADER);
+    pub(crate) const NO_LEADER: Self = Self::new(Code::Unavailable, error_texts::NO_LEADER);
     /// There was no answer in time.
     pub const TIMED_OUT: Self = Self::new(Code::Unavailable, "etcdserver: request timed out");
     /// The member does not exist or was removed.
-    pub const MEMBER_NOT_FOUND: Self = Self::new(Code::NotFound, "etcdserver: member not found");
+    pub(crate) const MEMBER_NOT_FOUND: Self =
+        Self::new(Code::NotFound, "etcdserver: member not found");
     /// A member has one of these peer URLs.
-    pub const PEER_URL_EXISTS: Self =
+    pub(crate) const PEER_URL_EXISTS: Self =
         Self::new(Code::FailedPrecondition, "etcdserver: Peer URLs already exists");
     /// The peer URLs are invalid.
-    pub const MEMBER_BAD_URLS: Self =
+    pub(crate) const MEMBER_BAD_URLS: Self =
         Self::new(Code::InvalidArgument, "etcdserver: given member URLs are invalid");
     /// The maximum number of learners is reached.
-    pub const TOO_MANY_LEARNERS: Self =
+    pub(crate) const TOO_MANY_LEARNERS: Self =
         Self::new(Code::FailedPrecondition, "etcdserver: too many learner members in cluster");
     /// The member to be promoted is not a learner.
-    pub const NOT_LEARNER: Self =
+    pub(crate) const NOT_LEARNER: Self =
         Self::new(Code::FailedPrecondition, "etcdserver: can only promote a learner member");
     /// The learner to be promoted lags behind.
-    pub const LEARNER_NOT_READY: Self = Self::new(
+    pub(crate) const LEARNER_NOT_READY: Self = Self::new(
         Code::FailedPrecondition,
         "etcdserver: can only promote a learner member which is in sync with leader",
     );
     /// Too few members have started for this change. The code is etcd's.
-    pub const NOT_ENOUGH_STARTED: Self = Self::new(
+    pub(crate) const NOT_ENOUGH_STARTED: Self = Self::new(
         Code::Unknown,
         "etcdserver: re-configuration failed due to not enough started members",
     );
     /// Too few members are up for this change.
-    pub const UNHEALTHY: Self = Self::new(Code::Unavailable, error_texts::UNHEALTHY);
+    pub(crate) const UNHEALTHY: Self = Self::new(Code::Unavailable, error_texts::UNHEALTHY);
     /// The request must be sent to the leader.
-    pub const NOT_LEADER: Self = Self::new(Code::FailedPrecondition, "etcdserver: not leader");
+    pub(crate) const NOT_LEADER: Self =
+        Self::new(Code::FailedPrecondition, "etcdserver: not leader");
     /// The member cannot become the leader.
-    pub const BAD_TRANSFEREE: Self =
+    pub(crate) const BAD_TRANSFEREE: Self =
         Self::new(Code::FailedPrecondition, "etcdserver: bad leader transferee");
     /// The new leader lags too far behind.
-    pub const TRANSFEREE_BEHIND: Self = Self::new(
+    pub(crate) const TRANSFEREE_BEHIND: Self = Self::new(
         Code::FailedPrecondition,
         "etcdserver: bad leader transferee: the member lags behind: try again when \
          `driftless status` shows it at the index of the others",
     );
     /// Leadership was not transferred in time. The code is etcd's: after `Unavailable`, its client would start
     /// further transfers, and each one pauses the writes.
-    pub const TRANSFER_TIMED_OUT: Self = Self::new(Code::Unknown, error_texts::TRANSFER_TIMED_OUT);
+    pub(crate) const TRANSFER_TIMED_OUT: Self =
+        Self::new(Code::Unknown, error_texts::TRANSFER_TIMED_OUT);
     /// Learners do not support this request.
-    pub const LEARNER: Self = Self::new(Code::FailedPrecondition, error_texts::LEARNER);
+    pub(crate) const LEARNER: Self = Self::new(Code::FailedPrecondition, error_texts::LEARNER);
     /// Witnesses do not support this request. With this code, clients retry reads at another
     /// member.
-    pub const WITNESS: Self = Self::new(Code::Unavailable, error_texts::WITNESS);
+    pub(crate) const WITNESS: Self = Self::new(Code::Unavailable, error_texts::WITNESS);
     /// A witness cannot be promoted.
-    pub const WITNESS_STAYS: Self = Self::new(
+    pub(crate) const WITNESS_STAYS: Self = Self::new(
         Code::FailedPrecondition,
         "driftless: the member is a witness, which cannot become another kind of member: add a \
          data member, then remove the witness",
     );
     /// A witness cannot become the leader.
-    pub const WITNESS_CANNOT_LEAD: Self = Self::new(
+    pub(crate) const WITNESS_CANNOT_LEAD: Self = Self::new(
         Code::FailedPrecondition,
         "etcdserver: bad leader transferee: the member is a witness, which stores no data and \
          cannot lead",
     );
     /// The change would allow a majority without any data member.
-    pub const TOO_MANY_WITNESSES: Self = Self::new(
+    pub(crate) const TOO_MANY_WITNESSES: Self = Self::new(
         Code::FailedPrecondition,
         "driftless: a majority could then consist of witnesses, which store no data: add data \
          members, or remove a witness first",
     );
     /// A witness with a single data member.
-    pub const WITNESS_TOO_EARLY: Self = Self::new(
+    pub(crate) const WITNESS_TOO_EARLY: Self = Self::new(
         Code::FailedPrecondition,
         "driftless: with one data member and a witness, both would have to be up for every write: \
          first add another data member, and wait until it votes (`driftless member list`)",
     );
     /// A witness needs a name.
-    pub const WITNESS_NAMELESS: Self = Self::new(
+    pub(crate) const WITNESS_NAMELESS: Self = Self::new(
         Code::InvalidArgument,
         "driftless: a witness must be added with its name, because it cannot publish it itself",
     );
     /// A member cannot be both a learner and a witness.
-    pub const LEARNER_OR_WITNESS: Self = Self::new(
+    pub(crate) const LEARNER_OR_WITNESS: Self = Self::new(
         Code::InvalidArgument,
         "driftless: a member cannot be both a learner and a witness",
     );
     /// The server is stopping.
-    pub const STOPPED: Self = Self::new(Code::Unavailable, "etcdserver: server stopped");
+    pub(crate) const STOPPED: Self = Self::new(Code::Unavailable, "etcdserver: server stopped");
 }
 
 impl From<grpc::Status> for Status {

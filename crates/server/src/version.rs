@@ -9,10 +9,10 @@ macro_rules! etcd_version {
 }
 
 /// The etcd version with this API.
-pub const ETCD_VERSION: &str = etcd_version!();
+pub(crate) const ETCD_VERSION: &str = etcd_version!();
 
 /// The etcd cluster version: `ETCD_VERSION` without its patch number.
-pub const ETCD_CLUSTER_VERSION: &str = "3.7.0";
+pub(crate) const ETCD_CLUSTER_VERSION: &str = "3.7.0";
 
 /// The page `/version`.
 pub(crate) fn version_page() -> String {

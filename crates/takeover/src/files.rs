@@ -98,7 +98,7 @@ impl NodeLog {
 
 impl Files {
     /// All promises of the member, in either program.
-    pub fn promise(&self) -> Promise {
+    pub(crate) fn promise(&self) -> Promise {
         let mut promise = self.stored;
         promise.term = promise.term.max(self.log.term).max(self.log.last.term);
         promise.last = promise.last.max(self.log.last);

@@ -138,7 +138,7 @@ impl Launcher {
     }
 
     /// Starts a member with data, or one that bootstraps the cluster.
-    pub fn start(&self, member: &LocalMember) -> Result<Process, Error> {
+    pub(crate) fn start(&self, member: &LocalMember) -> Result<Process, Error> {
         self.start_as(StartMode::Bootstrap, member)
     }
 
@@ -279,7 +279,7 @@ impl Process {
     }
 
     /// Sends a signal, unless the process has ended.
-    pub fn signal(&self, signal: Signal) {
+    pub(crate) fn signal(&self, signal: Signal) {
         // `id` is `None` after the process was waited for: its ID may belong to another one
         // then.
         if self.child.id().is_some() {
@@ -289,7 +289,7 @@ impl Process {
     }
 
     /// The exit status, if the process has ended.
-    pub fn has_ended(&mut self) -> Result<Option<ExitStatus>, Error> {
+    pub(crate) fn has_ended(&mut self) -> Result<Option<ExitStatus>, Error> {
         self.child.try_wait().context(format!("cannot wait for process {}", self.pid))
     }
 

@@ -32,17 +32,17 @@ pub struct Origin {
 
 impl Origin {
     /// The length of its encoding.
-    pub const BYTES: usize = 24;
+    pub(crate) const BYTES: usize = 24;
 
     /// Appends the origin to `out`.
-    pub fn put(self, out: &mut Vec<u8>) {
+    pub(crate) fn put(self, out: &mut Vec<u8>) {
         for word in [self.session, self.sequence, self.done_below] {
             out.put_u64_le(word);
         }
     }
 
     /// Takes an origin from the start of `bytes`.
-    pub fn take(bytes: &mut &[u8]) -> Option<Self> {
+    pub(crate) fn take(bytes: &mut &[u8]) -> Option<Self> {
         let mut word = || bytes.try_get_u64_le().ok();
         Some(Self { session: word()?, sequence: word()?, done_below: word()? })
     }
@@ -96,7 +96,7 @@ pub enum Entry<'a> {
 
 impl<'a> Entry<'a> {
     /// The most bytes that an entry adds to a command.
-    pub const HEADER_BYTES_MAX: usize = 6 + Origin::BYTES;
+    pub(crate) const HEADER_BYTES_MAX: usize = 6 + Origin::BYTES;
 
     /// Encodes the entry.
     pub fn encode(&self) -> Bytes {
@@ -133,7 +133,7 @@ impl<'a> Entry<'a> {
     }
 
     /// `None` if this version of Driftless has not written these bytes.
-    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
+    pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (&[FORMAT, kind], mut rest) = bytes.split_first_chunk()? else { return None };
         match kind {
             COMMAND | REQUEST => {
@@ -212,7 +212,7 @@ pub(crate) fn succeeded_in(
 }
 
 /// Encodes a result with an error.
-pub fn failed(error: &CallError) -> Bytes {
+pub(crate) fn failed(error: &CallError) -> Bytes {
     let mut out = vec![ERROR];
     encode(error, &mut out).expect("numbers and texts can be encoded");
     out.into()

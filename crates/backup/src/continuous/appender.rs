@@ -32,21 +32,7 @@ pub struct LogAppender {
 }
 
 impl LogAppender {
-    /// Begins a file for the revisions after `last_revision`. `is_continuation` tells whether the log
-    /// contains all revisions up to that one.
-    pub fn start(
-        directory: &BackupDirectory,
-        cluster_id: u64,
-        last_revision: i64,
-        is_continuation: bool,
-    ) -> io::Result<Self> {
-        let (first_revision, time_ms) = (last_revision + 1, now_ms());
-        Self::with_header(
-            directory,
-            &LogHeader { cluster_id, first_revision, time_ms, is_continuation },
-        )
-    }
-
+    /// Begins the next file of the log in `directory`.
     pub(super) fn with_header(directory: &BackupDirectory, header: &LogHeader) -> io::Result<Self> {
         let (path, number) = (directory.path().to_owned(), directory.next_log_number());
         Ok(Self {
@@ -64,12 +50,12 @@ impl LogAppender {
     }
 
     /// The last revision in the log.
-    pub fn last_revision(&self) -> i64 {
+    pub(crate) fn last_revision(&self) -> i64 {
         self.last_revision
     }
 
     /// The number of bytes that this process has written.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.previous_bytes + self.writer.bytes()
     }
 
@@ -84,23 +70,14 @@ impl LogAppender {
 
     /// The leases in these events that the current file has not named. [`LogAppender::append`] needs
     /// their TTLs.
-    pub fn new_leases(&self, events: &[pb::Event]) -> Vec<i64> {
+    pub(crate) fn new_leases(&self, events: &[pb::Event]) -> Vec<i64> {
         let leases = events.iter().filter_map(|event| Some(event.kv.as_ref()?.lease));
         let new = leases.filter(|id| *id != 0 && !self.leases.contains(id));
         new.collect::<HashSet<i64>>().into_iter().collect()
     }
 
     /// Appends the next revision.
-    pub fn append(
-        &mut self,
-        revision: i64,
-        events: Vec<pb::Event>,
-        leases: Vec<LeaseTtl>,
-    ) -> io::Result<()> {
-        self.append_with(revision, events, leases, &Notes::default())
-    }
-
-    pub(super) fn append_with(
+    pub(super) fn append(
         &mut self,
         revision: i64,
         events: Vec<pb::Event>,
@@ -116,16 +93,9 @@ impl LogAppender {
         Ok(())
     }
 
-    /// Notes that there was no further revision until `time_ms`.
-    pub fn mark(&mut self, time_ms: i64) -> io::Result<()> {
-        if time_ms > self.last_time_ms {
-            self.mark_with(time_ms, Vec::new(), &Notes::default())?;
-        }
-        Ok(())
-    }
-
-    /// Writes a mark like [`Self::mark`], with the leases that were granted since the last mark.
-    pub(super) fn mark_with(
+    /// Notes that there was no further revision until `time_ms`, with the leases that were granted
+    /// since the last mark.
+    pub(super) fn mark(
         &mut self,
         time_ms: i64,
         leases: Vec<LeaseTtl>,
@@ -142,16 +112,20 @@ impl LogAppender {
         self.last_time_ms = self.last_time_ms.max(record.time_ms);
         record.time_ms = self.last_time_ms;
         self.is_file_new = false;
-        self.writer.append_with(&record, notes)
+        self.writer.append(&record, notes)
     }
 
     /// Makes everything durable.
-    pub fn sync(&mut self) -> io::Result<()> {
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
         self.writer.sync()
     }
 
     /// Begins the next file. `last_revision` is higher than before if revisions are missing.
-    pub fn start_file(&mut self, last_revision: i64, is_continuation: bool) -> io::Result<()> {
+    pub(crate) fn start_file(
+        &mut self,
+        last_revision: i64,
+        is_continuation: bool,
+    ) -> io::Result<()> {
         self.writer.sync()?;
         self.previous_bytes += self.writer.bytes();
         self.number += 1;

@@ -234,14 +234,14 @@ impl BackupDirectory {
     }
 
     /// The last snapshot, if the log continues it.
-    pub fn last_snapshot(&self) -> Option<(&Path, Moment)> {
+    pub(crate) fn last_snapshot(&self) -> Option<(&Path, Moment)> {
         let begins = self.logs.chunk_by(is_continued).next_back()?[0].header.first_revision;
         let last = self.snapshots.last()?;
         (last.moment.revision + 1 >= begins).then_some((&last.path, last.moment))
     }
 
     /// Adds a snapshot to a directory, by renaming its file. The time is that of the request.
-    pub fn add_snapshot(directory: &Path, file: &Path, moment: Moment) -> io::Result<()> {
+    pub(crate) fn add_snapshot(directory: &Path, file: &Path, moment: Moment) -> io::Result<()> {
         let Moment { revision, time_ms } = moment;
         fs::rename(file, directory.join(format!("snapshot-{revision:016}-{time_ms}.db")))?;
         File::open(directory)?.sync_all()
@@ -249,7 +249,7 @@ impl BackupDirectory {
 
     /// Deletes the files that no moment from `time_ms` on needs. Returns the number of deleted
     /// snapshots.
-    pub fn remove_before(&self, time_ms: i64) -> io::Result<usize> {
+    pub(crate) fn remove_before(&self, time_ms: i64) -> io::Result<usize> {
         let first = self.snapshots.iter().rposition(|file| file.moment.time_ms <= time_ms);
         let Some(first) = first else { return Ok(0) };
         for snapshot in &self.snapshots[..first] {

@@ -38,12 +38,12 @@ pub struct LogHeader {
     pub time_ms: i64,
     /// Whether this file continues the previous one. Otherwise, revisions are missing between them.
     #[prost(bool, tag = "4")]
-    pub is_continuation: bool,
+    pub(crate) is_continuation: bool,
 }
 
 /// The events of a revision, or the time until which there was no further one.
 #[derive(Clone, PartialEq, Message)]
-pub struct LogRecord {
+pub(crate) struct LogRecord {
     /// When it was received, in milliseconds since 1970.
     #[prost(int64, tag = "1")]
     pub time_ms: i64,
@@ -88,7 +88,7 @@ impl LogRecord {
 
 /// The TTL of a lease.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct LeaseTtl {
+pub(crate) struct LeaseTtl {
     /// The lease.
     #[prost(int64, tag = "1")]
     pub id: i64,
@@ -103,7 +103,7 @@ fn first_checksum() -> u32 {
 
 /// Writes a log file.
 #[derive(Debug)]
-pub struct LogWriter {
+pub(crate) struct LogWriter {
     file: BufWriter<File>,
     checksum: u32,
     bytes: u64,
@@ -112,7 +112,7 @@ pub struct LogWriter {
 
 impl LogWriter {
     /// Creates the file. It must not exist.
-    pub fn create(path: &Path, header: &LogHeader) -> io::Result<Self> {
+    pub(crate) fn create(path: &Path, header: &LogHeader) -> io::Result<Self> {
         // The file contains keys and values.
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
         let mut file = BufWriter::new(file);
@@ -128,23 +128,19 @@ impl LogWriter {
     }
 
     /// Appends a record, which is durable after the next [`LogWriter::sync`].
-    pub fn append(&mut self, record: &LogRecord) -> io::Result<()> {
-        self.append_with(record, &Notes::default())
-    }
-
-    pub(super) fn append_with(&mut self, record: &LogRecord, notes: &Notes) -> io::Result<()> {
+    pub(super) fn append(&mut self, record: &LogRecord, notes: &Notes) -> io::Result<()> {
         let mut message = record.encode_to_vec();
         message.extend(notes.encode_to_vec());
         self.write(&message)
     }
 
     /// The approximate size of the file.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
     /// Makes all records durable. Do not use the writer after an error.
-    pub fn sync(&mut self) -> io::Result<()> {
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
         if self.has_unsynced {
             self.file.flush()?;
             self.file.get_ref().sync_data()?;
@@ -178,7 +174,7 @@ pub struct LogReader {
 
 impl LogReader {
     /// Opens a file. Records that are appended later are not read.
-    pub fn open(path: &Path) -> Result<Self, LogError> {
+    pub(crate) fn open(path: &Path) -> Result<Self, LogError> {
         let failed = |error| LogError::Io { path: path.to_owned(), error };
         let file = File::open(path).map_err(failed)?;
         let file_bytes = file.metadata().map_err(failed)?.len();
@@ -225,12 +221,12 @@ impl LogReader {
     }
 
     /// The first record.
-    pub fn header(&self) -> LogHeader {
+    pub(crate) fn header(&self) -> LogHeader {
         self.header
     }
 
     /// The next record; `None` at the end. Nothing can be read after an error.
-    pub fn next_record(&mut self) -> Result<Option<LogRecord>, LogError> {
+    pub(crate) fn next_record(&mut self) -> Result<Option<LogRecord>, LogError> {
         Ok(self.next_entry()?.map(|entry| entry.record))
     }
 

@@ -20,16 +20,14 @@ pub use crate::error::LogError;
 pub use appender::LogAppender;
 pub use directory::is_file_of_backup;
 pub use directory::{BackupDirectory, Moment, MomentError, Span};
-pub use log::{LeaseTtl, LogHeader, LogReader, LogRecord, LogWriter};
-pub use {
-    notes::UsersVersion,
-    recorder::{Check, Recorder, Start},
-};
+pub use log::{LogHeader, LogReader};
+pub(crate) use notes::UsersVersion;
+pub use recorder::{Check, Recorder, Start};
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// The time of day in milliseconds since 1970.
-pub fn now_ms() -> i64 {
+pub(crate) fn now_ms() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }

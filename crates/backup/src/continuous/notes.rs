@@ -30,7 +30,7 @@ impl UsersVersion {
     pub(super) const UNKNOWN: Self = Self(1);
 
     /// To enable authentication is the only change that does not increase the auth revision.
-    pub fn new(auth_revision: u64, is_enabled: bool) -> Self {
+    pub(crate) fn new(auth_revision: u64, is_enabled: bool) -> Self {
         Self(auth_revision.saturating_mul(2).saturating_add(2 + u64::from(is_enabled)))
     }
 

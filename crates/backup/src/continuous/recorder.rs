@@ -61,7 +61,7 @@ pub struct Check {
 
 impl Recorder {
     /// Starts with a verified snapshot that the cluster has just sent. Refuses another history.
-    pub fn start(
+    pub(crate) fn start(
         path: &Path,
         cluster_id: u64,
         snapshot: &Path,
@@ -98,22 +98,22 @@ impl Recorder {
     }
 
     /// The log.
-    pub fn log(&self) -> &LogAppender {
+    pub(crate) fn log(&self) -> &LogAppender {
         &self.log
     }
 
     /// The TTL of a lease in the last check.
-    pub fn ttl(&self, lease: i64) -> Option<i64> {
+    pub(crate) fn ttl(&self, lease: i64) -> Option<i64> {
         self.leases.get(&lease).copied()
     }
 
     /// Whether the users have changed since the last snapshot, which is the only source of them.
-    pub fn lacks_users(&self) -> bool {
+    pub(crate) fn lacks_users(&self) -> bool {
         self.users.is_some_and(|(version, _)| version > self.saved_users)
     }
 
     /// To be called before the revisions up to that of the check are appended.
-    pub fn begin_check(&mut self, check: &Check) {
+    pub(crate) fn begin_check(&mut self, check: &Check) {
         if self.users.map(|(version, _)| version) != check.users.map(|(version, _)| version) {
             self.users = check.users;
         }
@@ -123,7 +123,7 @@ impl Recorder {
     }
 
     /// Appends the next revision. `ttls` are those of its leases that the checks have not listed.
-    pub fn append(
+    pub(crate) fn append(
         &mut self,
         revision: i64,
         events: Vec<pb::Event>,
@@ -133,13 +133,13 @@ impl Recorder {
         let ttl = |id| LeaseTtl { id, ttl: self.ttl(id).unwrap_or(0) };
         let leases = self.log.new_leases(&events).into_iter().map(ttl).collect();
         let notes = Notes::of(self.users_at(revision));
-        self.log.append_with(revision, events, leases, &notes)?;
+        self.log.append(revision, events, leases, &notes)?;
         self.list_after_new_file();
         Ok(())
     }
 
     /// To be called after the revisions up to that of the check. Makes everything durable.
-    pub fn end_check(&mut self, check: &Check) -> io::Result<()> {
+    pub(crate) fn end_check(&mut self, check: &Check) -> io::Result<()> {
         let users = self.users_at(self.log.last_revision());
         // Otherwise the answers belong to a later revision.
         if users != Some(UsersVersion::UNKNOWN) {
@@ -151,18 +151,22 @@ impl Recorder {
                 granted.extend(new.map(|(id, ttl)| LeaseTtl { id: *id, ttl: *ttl }));
                 notes.ended_leases.extend(logged.keys().filter(|id| !leases.contains_key(id)));
             }
-            self.log.mark_with(check.moment.time_ms, granted, &notes)?;
+            self.log.mark(check.moment.time_ms, granted, &notes)?;
         }
         self.log.sync()
     }
 
     /// Makes everything durable.
-    pub fn sync(&mut self) -> io::Result<()> {
+    pub(crate) fn sync(&mut self) -> io::Result<()> {
         self.log.sync()
     }
 
     /// Adds a verified snapshot of this connection, by renaming its file. Returns its revision.
-    pub fn add_snapshot(&mut self, snapshot: &Path, requested_ms: i64) -> Result<i64, BackupError> {
+    pub(crate) fn add_snapshot(
+        &mut self,
+        snapshot: &Path,
+        requested_ms: i64,
+    ) -> Result<i64, BackupError> {
         let file = DatabaseFile::unverified(snapshot)?;
         let revision = file.read(schema::revision)?;
         self.saved_users = UsersVersion::of_snapshot(&file)?;

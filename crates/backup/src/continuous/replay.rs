@@ -20,13 +20,10 @@ impl BackupDirectory {
     /// Loads the state at a moment, which [`last`](Self::last), [`at_revision`](Self::at_revision) or
     /// [`at_time`](Self::at_time) has returned. Then increases the revision like
     /// [`LoadOptions::bump_revision`](crate::LoadOptions::bump_revision).
-    pub fn load(&self, moment: Moment, bump_revision: u64) -> Result<Backup, BackupError> {
-        self.load_in(moment, bump_revision, &std::env::temp_dir(), false)
-    }
-
-    /// Loads the state at a moment, with the temporary file in `values_directory`. If the backup lacks
-    /// the users of the moment, `accepts_older_users` selects those of its snapshot.
-    pub fn load_in(
+    ///
+    /// The temporary file is in `values_directory`. If the backup lacks the users of the moment,
+    /// `accepts_older_users` selects those of its snapshot.
+    pub fn load(
         &self,
         moment: Moment,
         bump_revision: u64,

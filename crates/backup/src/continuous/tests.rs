@@ -2,6 +2,8 @@
 //! second `n`.
 
 use super::directory::log_path;
+use super::log::{LeaseTtl, LogRecord, LogWriter};
+use super::notes::Notes;
 use super::*;
 use crate::BackupError;
 use crate::snapshot_stream::ClusterData;
@@ -42,7 +44,7 @@ fn add_log(directory: &Path, number: u64, revisions: std::ops::RangeInclusive<i6
         is_continuation: number > 1 && *revisions.start() < 20,
     };
     let mut writer = LogWriter::create(&log_path(directory, number), &header).unwrap();
-    revisions.for_each(|revision| writer.append(&record(revision)).unwrap());
+    revisions.for_each(|revision| writer.append(&record(revision), &Notes::default()).unwrap());
     writer.sync().unwrap();
 }
 
@@ -88,7 +90,7 @@ fn open(home: &TempDir) -> BackupDirectory {
 
 /// Restores a moment. Returns the last revision and the TTL of the lease.
 fn restored(backup: &BackupDirectory, moment: Moment) -> Result<(i64, i64), BackupError> {
-    let reader = backup.load(moment, 0)?.reader();
+    let reader = backup.load(moment, 0, &std::env::temp_dir(), false)?.reader();
     let kvs = reader.range(&RangeRequest { key: "k".into(), ..RangeRequest::default() });
     let kv = kvs.unwrap().kvs.remove(0);
     assert_eq!((kv.mod_revision, kv.version), (reader.revision(), reader.revision() - 1));
@@ -209,7 +211,7 @@ fn verify_finds_missing_files_and_mixed_histories() {
         let mut other = record(6);
         other.events[0].kv.as_mut().unwrap().value = "other".into();
         let mut writer = LogWriter::create(&log_path(home, 2), &header).unwrap();
-        writer.append(&other).and_then(|()| writer.sync()).unwrap();
+        writer.append(&other, &Notes::default()).and_then(|()| writer.sync()).unwrap();
     };
     assert!(problems(&other_history).contains("mixes two histories"));
 }
@@ -239,7 +241,7 @@ fn users_that_no_snapshot_has_are_refused_or_older() {
         let moment = backup.at_revision(revision).unwrap();
         let refused = restored(&backup, moment);
         assert!(matches!(refused, Err(BackupError::MissingUsers { unchanged: 4, .. })));
-        assert_eq!(backup.load_in(moment, 0, home.path(), true).unwrap().revision(), revision);
+        assert_eq!(backup.load(moment, 0, home.path(), true).unwrap().revision(), revision);
     }
 }
 

@@ -119,14 +119,7 @@ impl From<StoppedError> for HandBackError {
 }
 
 /// Replaces the files in the data directory `root` by those of etcd, or completes an interrupted call.
-/// `wal_directory` is etcd's `--wal-dir`.
-pub fn hand_back(root: &Path, wal_directory: Option<&Path>) -> Result<HandedBack, HandBackError> {
-    let wal_directory = wal_directory.map(Path::to_owned);
-    hand_back_with(root, &HandBackOptions { wal_directory, ..HandBackOptions::default() })
-}
-
-/// Converts a data directory for etcd like [`hand_back`], with all options.
-pub fn hand_back_with(root: &Path, options: &HandBackOptions) -> Result<HandedBack, HandBackError> {
+pub fn hand_back(root: &Path, options: &HandBackOptions) -> Result<HandedBack, HandBackError> {
     let change =
         HandBack::new(root, options.wal_directory.as_deref()).map_err(|error| match error {
             Refusal::Io(error) => error,

@@ -16,8 +16,9 @@ use crate::situations::{
     JOINT_LEFT, LEADER_REMOVED, LEASED, PROPOSED, QUIESCED, QUIESCED_ALONE, READ, READMITTED,
     REJECTED, SECOND_TERM, TRANSFERRED, TRUNCATED, TWO_LEADERS, WOKEN, WRITE_LOST,
 };
+use crate::state::NEW_DISK;
 use crate::violation::{Check, catch};
-use crate::{Action, Bounds, ClockStep, NEW_DISK, Rules, State};
+use crate::{Action, Bounds, ClockStep, Rules, State};
 use driftless_raft::{Change, Effects, Input, Message, Moment, Raft, Role, SnapshotOutcome};
 
 const MEMBERS: usize = 5;

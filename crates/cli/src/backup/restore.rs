@@ -99,7 +99,7 @@ impl MomentArguments {
         values_directory: &Path,
     ) -> Result<Backup, BackupError> {
         let loaded =
-            backup.load_in(moment, bump_revision, values_directory, self.accept_older_users)?;
+            backup.load(moment, bump_revision, values_directory, self.accept_older_users)?;
         if loaded.has_unchecked_users {
             notify(
                 "an earlier release wrote this log, or the cluster is etcd 3.4. The users, \

@@ -183,7 +183,7 @@ impl MemberArguments {
         let (last_entry, last_term) = (backup.last_entry, backup.last_term);
         let users = backup.user_count();
         let is_authentication_enabled = backup.is_authentication_enabled();
-        let (id, checksum) = backup.create_member_in(name, cluster, target)?;
+        let (id, checksum) = backup.create_member(name, cluster, target)?;
         let cluster_id = cluster.id();
         let object = json!({
                 "member": format!("{id:x}"),
@@ -337,7 +337,7 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
     let target = target.transpose()?;
     let values_directory = target.as_ref().map_or(Path::new("."), RestoreTarget::directory);
     let backup = if source.is_dir() {
-        Backup::of_data_directory_in(source, &options, values_directory)?
+        Backup::of_data_directory(source, &options, values_directory)?
     } else {
         Backup::of_snapshot_in(source, &options, values_directory)?
     };

@@ -149,7 +149,7 @@ async fn any_moment_of_a_backup_under_load_can_be_restored() {
         let revision = writer.random.i64(first..=last);
         let expected = member.range(pb::RangeRequest { revision, ..all.clone() }).await.unwrap();
         let moment = directory.at_revision(revision).unwrap();
-        let restored = directory.load(moment, 0).unwrap().reader();
+        let restored = directory.load(moment, 0, &std::env::temp_dir(), false).unwrap().reader();
         assert_eq!(restored.revision(), revision);
         let kvs = restored.range(&range).unwrap().kvs.into_iter().map(|kv| pb::KeyValue {
             key: kv.key,

@@ -11,6 +11,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use driftless_backup::NewCluster;
 use driftless_backup::continuous::BackupDirectory;
+use driftless_data_dir::data_dir::RestoreTarget;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs::File;
@@ -189,9 +190,12 @@ fn a_backup_of_b9ccd0d_is_restored_and_continued() {
     let backup = BackupDirectory::open(&path).expect("readable backup");
     let members = NewCluster::from_options("n1", &cluster.initial_cluster(1), "", None);
     let members = members.expect("valid options").with_id(backup.cluster_id().expect("a log"));
-    let last = backup.load(backup.last().expect("a moment"), 0).expect("intact backup");
+    let last = backup
+        .load(backup.last().expect("a moment"), 0, &std::env::temp_dir(), false)
+        .expect("intact backup");
     assert_eq!((last.lease_count(), last.has_unchecked_users), (2, true));
-    last.create_member("n1", &members, &cluster.data_dir("n1")).expect("a new directory");
+    let target = RestoreTarget::reserve(&cluster.data_dir("n1")).expect("a new directory");
+    last.create_member("n1", &members, target).expect("a restored member");
     cluster.restart("n1", &[]);
     let mut expected = recorded(home.path(), "latest.json");
     assert_keys(&cluster.client(), &[], &expected);

@@ -146,7 +146,7 @@ impl EtcdDir {
     }
 
     /// Keeps both programs out. Fails while one of them uses etcd's files.
-    pub fn lock(&self) -> io::Result<fs::File> {
+    pub(crate) fn lock(&self) -> io::Result<fs::File> {
         let path = self.database().join("db");
         let database = fs::File::open(&path).map_err(naming(&path))?;
         flock(&database, FlockOperation::NonBlockingLockExclusive)
@@ -189,7 +189,7 @@ impl EtcdDir {
 
 impl DataDir {
     /// Whether a takeover has begun, and [`DataDir::keep_files_of_etcd`] has not ended it.
-    pub fn is_taking_over(&self) -> bool {
+    pub(crate) fn is_taking_over(&self) -> bool {
         self.at(TAKEOVER).exists()
     }
 

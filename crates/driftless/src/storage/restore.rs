@@ -8,7 +8,7 @@ use driftless_node::codec::{Version, Versions};
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, SnapshotStore};
 use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Membership, NodeId, Position};
-use driftless_node::{RestoredState, SnapshotPort, restored_state_of};
+use driftless_node::{RestoredState, SnapshotPort, restored_state};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -132,7 +132,7 @@ impl Restoring {
         checksum: u64,
     ) -> Result<(), RestoreMemberError> {
         let mut state =
-            restored_state_of(self.last, self.agreed, GROUP, membership, members, checksum);
+            restored_state(self.last, self.agreed, GROUP, membership, members, checksum);
         driftless_node::add_removed(&mut state, &self.removed);
         self.complete_with(cluster, node_id, state, machine.snapshot().as_mut())
     }
@@ -247,7 +247,7 @@ mod tests {
         let (id, agreed) = (NodeId(1), Versions::default());
         let addresses = [(id, "127.0.0.1:1".to_owned())].into();
         let state =
-            restored_state_of(Position::ZERO, agreed, GROUP, Membership::of([id]), &addresses, 0);
+            restored_state(Position::ZERO, agreed, GROUP, Membership::of([id]), &addresses, 0);
         let last = state.meta.last;
         let created = create(&disk, ClusterId(1), id, state, &mut io::Cursor::new(STATE.to_vec()));
         for seed in 0..2 {

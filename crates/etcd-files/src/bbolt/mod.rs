@@ -29,7 +29,7 @@ pub use tree::WriteError;
 pub use writer::{Plan, Planner, Writer};
 
 /// The size of the pages that [`Writer`] writes: bbolt's default on most machines.
-pub const PAGE_BYTES: usize = 4096;
+pub(crate) const PAGE_BYTES: usize = 4096;
 
 const PAGE_HEADER_BYTES: usize = 16;
 const ELEMENT_BYTES: usize = 16;

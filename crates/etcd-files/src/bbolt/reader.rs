@@ -122,13 +122,13 @@ impl<S: ReadAt> Database<S> {
     }
 
     /// The size of all pages. The file may be longer.
-    pub fn database_bytes(&self) -> u64 {
+    pub(crate) fn database_bytes(&self) -> u64 {
         self.meta.pages * u64::from(self.meta.page_bytes)
     }
 
     /// All buckets with their names, in order. Buckets within buckets are not supported: etcd has
     /// none.
-    pub fn buckets(&self) -> Result<Vec<(Bytes, Bucket<'_, S>)>, DatabaseError> {
+    pub(crate) fn buckets(&self) -> Result<Vec<(Bytes, Bucket<'_, S>)>, DatabaseError> {
         let root = Root::Page(self.meta.root);
         let mut buckets = Vec::new();
         for entry in (Bucket { database: self, root }).elements()? {
@@ -306,7 +306,7 @@ enum Root {
 
 impl<'a, S: ReadAt> Bucket<'a, S> {
     /// All entries in the order of their keys. Nothing follows after an error.
-    pub fn entries(&self) -> Result<Entries<'a, S>, DatabaseError> {
+    pub(crate) fn entries(&self) -> Result<Entries<'a, S>, DatabaseError> {
         Ok(Entries(self.elements()?))
     }
 
@@ -322,7 +322,7 @@ impl<'a, S: ReadAt> Bucket<'a, S> {
     }
 
     /// The last key, without reading those before it.
-    pub fn last_key(&self) -> Result<Option<Bytes>, DatabaseError> {
+    pub(crate) fn last_key(&self) -> Result<Option<Bytes>, DatabaseError> {
         let mut page = self.root_page()?;
         for _ in 0..DEPTH_MAX {
             let Some(last) = page.count.checked_sub(1) else { return Ok(None) };

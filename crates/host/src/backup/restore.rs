@@ -14,7 +14,7 @@ use driftless_node::machine::Snapshot;
 use driftless_node::raft::Zone;
 use driftless_node::raft::{GroupId, HardState, Index, Membership, NodeId, Position};
 use driftless_node::{
-    ContinuedLog, RestoredState, continued_state, read_sidecar, record_bytes, restored_state_of,
+    ContinuedLog, RestoredState, continued_state, read_sidecar, record_bytes, restored_state,
     versions_in,
 };
 use std::collections::BTreeMap;
@@ -106,7 +106,7 @@ impl Writer<'_> {
             let mut snapshot = StoredSnapshot { backup, part: Bytes::new() };
             let too_new = || io::Error::other("a snapshot is too new: use a newer program");
             let agreed = versions_in(&read_sidecar(&mut snapshot)?).ok_or_else(too_new)?;
-            let first = restored_state_of(
+            let first = restored_state(
                 head.base,
                 agreed,
                 slot.in_log(),

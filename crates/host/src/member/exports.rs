@@ -8,7 +8,7 @@ use crate::job::FilesOutcome;
 use crate::port::Import;
 use crate::shared::{OWN_TOKENS, Shared};
 use driftless_node::raft::{Index, Membership, NodeId, Position};
-use driftless_node::{Answer, ClientRequest, Event, RequestToken, SnapshotDone, restored_state_of};
+use driftless_node::{Answer, ClientRequest, Event, RequestToken, SnapshotDone, restored_state};
 use std::collections::BTreeMap;
 
 /// The tokens from here on belong to the read barriers of exports.
@@ -126,8 +126,7 @@ impl Member {
             return report(Ok(()));
         };
         let members = Membership::of(record.initial_members);
-        let first =
-            restored_state_of(last, agreed, self.group, members, &BTreeMap::new(), checksum);
+        let first = restored_state(last, agreed, self.group, members, &BTreeMap::new(), checksum);
         self.jobs.use_snapshots(shared, move |snapshots| {
             let saved = snapshots.save(&first.meta, &first.sidecar, checksum, state.as_mut());
             if let SnapshotDone::Saved { result: Err(why) } = saved {

@@ -62,7 +62,7 @@ pub enum Encoding {
 
 impl Encoding {
     /// Parses the value of the header field.
-    pub fn parse(value: &[u8]) -> Self {
+    pub(crate) fn parse(value: &[u8]) -> Self {
         match value {
             b"" | b"identity" => Self::Identity,
             b"gzip" => Self::Gzip,
@@ -98,7 +98,7 @@ impl MessageFormat {
     }
 
     /// The size of the first message of a body, with its prefix; `None` if the prefix is not complete.
-    pub fn framed_bytes(self, body: &[u8]) -> Result<Option<usize>, Status> {
+    pub(crate) fn framed_bytes(self, body: &[u8]) -> Result<Option<usize>, Status> {
         Ok(self.parse_prefix(body)?.map(|(_, length)| PREFIX_BYTES + length))
     }
 
@@ -235,7 +235,7 @@ impl MessageBuffer {
     }
 
     /// How many bytes of the incomplete message are missing; `None` until its length is known.
-    pub fn missing_bytes(&self) -> Option<usize> {
+    pub(crate) fn missing_bytes(&self) -> Option<usize> {
         let whole = self.format.framed_bytes(&self.partial).ok()??;
         Some(whole - self.partial.len())
     }

@@ -109,7 +109,7 @@ impl Status {
     }
 
     /// A status with a text made at run time.
-    pub fn with(code: Code, message: String) -> Self {
+    pub(crate) fn with(code: Code, message: String) -> Self {
         Self { code, message: Cow::Owned(message) }
     }
 }

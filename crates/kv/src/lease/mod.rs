@@ -46,7 +46,8 @@ mod shared_map;
 pub(crate) mod table;
 
 pub(crate) use changes::ChangeQueue;
-pub use changes::{LeaseChange, LeaseChanges, LeaseHook, LeaseState, ManagedLeases};
+pub(crate) use changes::LeaseHook;
+pub use changes::{LeaseChange, LeaseChanges, LeaseState, ManagedLeases};
 pub use clock::LeaseClock;
 pub use command::{Checkpoint, Expire, GrantId, LeaseCommand, TTL_MAX};
 pub use lessor::{Lessor, LessorOptions, NumberedCommand, Renewal};

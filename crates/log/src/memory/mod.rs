@@ -20,7 +20,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The unit of bytes that survive a power failure together.
-pub const SECTOR: usize = 512;
+pub(crate) const SECTOR: usize = 512;
 
 /// A handle to a disk in memory. Clones share the disk.
 #[derive(Clone, Default)]

@@ -5,7 +5,6 @@ use super::{FileName, SnapshotError};
 use crate::api::SnapshotMeta;
 use crate::disk::{Disk, DiskFile};
 use crate::error::Damage;
-use driftless_raft::GroupId;
 use std::io;
 
 /// The longest header, with the maximum number of voters.
@@ -47,11 +46,6 @@ impl<F: DiskFile> SnapshotReader<F> {
     /// Position and membership of the snapshot.
     pub fn meta(&self) -> &SnapshotMeta {
         &self.header.meta
-    }
-
-    /// The group of the snapshot.
-    pub fn group(&self) -> GroupId {
-        self.header.group
     }
 
     /// The member that encoded the snapshot; see

@@ -25,25 +25,6 @@ pub struct RestoredState {
     pub cluster: KnownCluster,
 }
 
-/// Returns the initial state of a cluster with these members and their addresses.
-///
-/// `checksum` is a checksum of the state machine. Members with different checksums belong to
-/// different bootstraps, and refuse each other. So they cannot start from different backups.
-pub fn restored_state(
-    group: GroupId,
-    addresses: &BTreeMap<NodeId, String>,
-    checksum: u64,
-) -> RestoredState {
-    restored_state_of(
-        Position::ZERO,
-        Versions::default(),
-        group,
-        Membership::of(addresses.keys().copied()),
-        addresses,
-        checksum,
-    )
-}
-
 /// Returns the initial state of a cluster that continues another cluster from its snapshot at
 /// `last`, in which `agreed` were the agreed versions.
 ///
@@ -56,7 +37,7 @@ pub fn continued_state(
     last: Position,
     agreed: Versions,
 ) -> RestoredState {
-    restored_state_of(
+    restored_state(
         last,
         agreed,
         group,
@@ -71,8 +52,11 @@ pub fn versions_in(sidecar: &Bytes) -> Option<Versions> {
     Some(sidecar::decode(sidecar).ok()??.1.agreed())
 }
 
-/// Returns the initial state of a cluster whose members are not all voters with data.
-pub fn restored_state_of(
+/// Returns the initial state of a cluster with these members and their addresses.
+///
+/// `checksum` is a checksum of the state machine. Members with different checksums belong to
+/// different bootstraps, and refuse each other. So they cannot start from different backups.
+pub fn restored_state(
     last: Position,
     agreed: Versions,
     group: GroupId,

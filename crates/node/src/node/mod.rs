@@ -271,7 +271,7 @@ impl Node {
     ///
     /// All members must handle an entry in the same way. Where entries are applied, this is
     /// decided by the version as of that entry.
-    pub fn agreed_version(&self) -> Version {
+    pub(crate) fn agreed_version(&self) -> Version {
         self.agreed_versions().protocol
     }
 

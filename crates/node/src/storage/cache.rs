@@ -58,19 +58,19 @@ pub struct CachedEntries<'a> {
 
 impl<'a> CachedEntries<'a> {
     /// The number of entries, at least one.
-    pub fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.count
     }
 
     /// The total size of the entries, including a fixed overhead for each.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.bytes as u64
     }
 
     /// The entries as an owned list.
     #[inline]
-    pub fn to_entries(&self) -> Entries {
-        let Self { cache, block, from, count, .. } = *self;
+    pub(crate) fn to_entries(self) -> Entries {
+        let Self { cache, block, from, count, .. } = self;
         let block = &cache.blocks[block];
         if count == 1 {
             return block[from].clone().into();
@@ -82,13 +82,13 @@ impl<'a> CachedEntries<'a> {
     }
 
     /// The entries.
-    pub fn iter(&self) -> impl Iterator<Item = &'a Entry> + Clone + use<'a> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &'a Entry> + Clone + use<'a> {
         self.slices().flatten()
     }
 
     /// The entries as slices, one for each block.
     #[inline]
-    pub fn slices(&self) -> impl Iterator<Item = &'a [Entry]> + Clone + use<'a> {
+    pub(crate) fn slices(&self) -> impl Iterator<Item = &'a [Entry]> + Clone + use<'a> {
         let &Self { cache, mut block, mut from, mut count, .. } = self;
         iter::from_fn(move || {
             if count == 0 {

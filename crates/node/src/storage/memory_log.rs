@@ -38,7 +38,7 @@ impl MemoryLog {
     }
 
     /// Appends a record, which counts as durable immediately.
-    pub fn append(&mut self, record: Record) {
+    pub(crate) fn append(&mut self, record: Record) {
         if let Some(from) = record.truncate_from {
             self.entries.truncate_from(from);
             self.last = self.last.min(from.previous());

@@ -22,20 +22,20 @@ impl Payloads {
     /// Creates a store for a cluster whose state machine has applied nothing yet. It keeps the
     /// entries that are not yet durable and applied. For followers, it also keeps as many older
     /// entries as fit into `bytes_max`.
-    pub fn new(group: GroupId, bytes_max: usize) -> Self {
+    pub(crate) fn new(group: GroupId, bytes_max: usize) -> Self {
         Self { group, cache: EntryCache::new(bytes_max), offered: Entries::NONE }
     }
 
     /// To be called before a step, with the entries that it proposes (their positions do not
     /// matter yet) or those of the append that it receives.
     #[inline]
-    pub fn offer(&mut self, entries: Entries) {
+    pub(crate) fn offer(&mut self, entries: Entries) {
         self.offered = entries;
     }
 
     /// To be called after a step. Drops the entries that it did not accept.
     #[inline]
-    pub fn end_offer(&mut self) {
+    pub(crate) fn end_offer(&mut self) {
         self.offered = Entries::NONE;
     }
 
@@ -51,7 +51,7 @@ impl Payloads {
     /// # Panics
     ///
     /// If the step persists other entries than were offered.
-    pub fn record(&mut self, persist: &Persist, applied: Index) -> Record {
+    pub(crate) fn record(&mut self, persist: &Persist, applied: Index) -> Record {
         let &Persist { hard_state, truncate_from, ref runs, ref source, .. } = persist;
         if let Some(from) = truncate_from {
             self.cache.truncate_from(from);
@@ -80,20 +80,25 @@ impl Payloads {
     /// The entries from `first` to `last`, as many as fit into `bytes_max` but at least one.
     /// `None` if `first` is not in memory.
     #[inline]
-    pub fn range(&self, first: Index, last: Index, bytes_max: u64) -> Option<CachedEntries<'_>> {
+    pub(crate) fn range(
+        &self,
+        first: Index,
+        last: Index,
+        bytes_max: u64,
+    ) -> Option<CachedEntries<'_>> {
         self.cache.range(first, last, bytes_max)
     }
 
     /// Records that the state machine has applied entries up to `through`.
     #[inline]
-    pub fn mark_applied(&mut self, through: Index) {
+    pub(crate) fn mark_applied(&mut self, through: Index) {
         self.cache.mark_applied(through);
     }
 
     /// Drops the oldest entries while the store is too large, but none after `through`, which are
     /// not yet both durable and applied.
     #[inline]
-    pub fn evict(&mut self, through: Index) {
+    pub(crate) fn evict(&mut self, through: Index) {
         self.cache.evict(through);
     }
 

@@ -24,7 +24,7 @@ impl AllowList {
     }
 
     /// Whether this name is allowed.
-    pub fn allows(&self, name: &str) -> bool {
+    pub(crate) fn allows(&self, name: &str) -> bool {
         match self {
             Self::All => true,
             Self::Only(names) => names.contains(name),

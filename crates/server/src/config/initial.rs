@@ -21,7 +21,7 @@ pub struct InitialOptions {
     /// `--initial-cluster-id`.
     pub cluster_id: Option<String>,
     /// `--initial-advertise-peer-urls`.
-    pub advertise_peer_urls: Option<String>,
+    pub(crate) advertise_peer_urls: Option<String>,
     /// Where DNS lists the members, until they are in `cluster`.
     pub(crate) srv: Option<SrvDiscovery>,
     /// Whether the discovery has found all advertised URLs in `cluster`. A second comparison would apply
@@ -78,7 +78,7 @@ impl InitialOptions {
     }
 
     /// Checks the options of the member with this name, and returns its initial cluster.
-    pub fn bootstrap(&self, name: &str) -> Result<Bootstrap, ConfigError> {
+    pub(crate) fn bootstrap(&self, name: &str) -> Result<Bootstrap, ConfigError> {
         self.check(name).map_err(|error| error.in_file(self.file.as_deref()))
     }
 

@@ -28,21 +28,21 @@ pub struct MemberConfig {
     /// Whether a member with data removes all other members when it starts.
     pub force_new_cluster: bool,
     /// The URLs to listen on for clients.
-    pub listen_client_urls: Vec<Endpoint>,
+    pub(crate) listen_client_urls: Vec<Endpoint>,
     /// The client URLs that are advertised to clients.
-    pub advertise_client_urls: Vec<Endpoint>,
+    pub(crate) advertise_client_urls: Vec<Endpoint>,
     /// The URLs to listen on for peers.
-    pub listen_peer_urls: Vec<Url>,
+    pub(crate) listen_peer_urls: Vec<Url>,
     /// Additional URLs to listen on, which serve only health checks and metrics.
-    pub listen_metrics_urls: Vec<Endpoint>,
+    pub(crate) listen_metrics_urls: Vec<Endpoint>,
     /// Whether to serve the JSON gateway.
-    pub enable_grpc_gateway: bool,
+    pub(crate) enable_grpc_gateway: bool,
     /// The origins of web pages that may send requests (CORS).
-    pub cors: AllowList,
+    pub(crate) cors: AllowList,
     /// The host names under which this member serves HTTP/1.1 without TLS.
-    pub host_whitelist: AllowList,
+    pub(crate) host_whitelist: AllowList,
     /// The certificates for the URLs of clients and metrics that begin with `https` or `unixs`.
-    pub client_tls: TlsConfig,
+    pub(crate) client_tls: TlsConfig,
     /// The certificates for connections between members.
     pub peer_tls: TlsConfig,
     /// How users are authenticated.
@@ -54,9 +54,9 @@ pub struct MemberConfig {
     /// Maximum number of learners.
     pub max_learners: usize,
     /// Whether this member, while it is the leader, re-admits members that lost their disk.
-    pub readmit_lost_disks: bool,
+    pub(crate) readmit_lost_disks: bool,
     /// Whether the new data directory replaces one that this member lost.
-    pub replace_lost_disk: bool,
+    pub(crate) replace_lost_disk: bool,
     /// The interval of the leader's heartbeats.
     pub heartbeat_interval: Duration,
     /// How long a follower waits for a heartbeat before it starts an election.
@@ -71,39 +71,39 @@ pub struct MemberConfig {
     /// The zone (failure domain) of this member, as a hash of its name. 0 if no zone is given.
     pub zone: u64,
     /// The number of zones in which a write must be on disk before it is acknowledged.
-    pub commit_zones: u32,
+    pub(crate) commit_zones: u32,
     /// The size limit of the store in bytes. `None`: no limit.
     pub quota_backend_bytes: Option<u64>,
     /// The revisions that automatic compaction keeps.
-    pub auto_compaction: AutoCompaction,
+    pub(crate) auto_compaction: AutoCompaction,
     /// When the members compare their states.
     pub(crate) corruption_check: CorruptionCheck,
     /// The number of entries between snapshots. `None`: the default of the node.
     pub snapshot_count: Option<u64>,
     /// The number of entries that are kept behind a snapshot for members that lag slightly. `None`:
     /// the default of the node.
-    pub snapshot_catchup_entries: Option<u64>,
+    pub(crate) snapshot_catchup_entries: Option<u64>,
     /// Maximum size of a request, in bytes.
     pub max_request_bytes: usize,
     /// Maximum number of operations at each level of a transaction.
-    pub max_txn_ops: usize,
+    pub(crate) max_txn_ops: usize,
     /// Maximum number of concurrent calls on a connection. `u32::MAX`: no limit.
-    pub max_concurrent_streams: u32,
+    pub(crate) max_concurrent_streams: u32,
     /// The interval of progress notifications for watches that request them.
-    pub progress_notify_interval: Duration,
+    pub(crate) progress_notify_interval: Duration,
     /// A silent client is sent a ping after this time. Zero: never.
-    pub keepalive_interval: Duration,
+    pub(crate) keepalive_interval: Duration,
     /// A client that does not answer a ping within this time is disconnected. Zero: no pings.
-    pub keepalive_timeout: Duration,
+    pub(crate) keepalive_timeout: Duration,
     /// The number of threads that serve clients. If it is 0, the consensus thread serves the short
     /// calls of up to 64 connections.
     pub client_threads: usize,
     /// The size of the values that stay in memory, in bytes. `None`: all of them.
-    pub value_cache_bytes: Option<usize>,
+    pub(crate) value_cache_bytes: Option<usize>,
     /// Whether to run a pre-vote before an election.
     pub pre_vote: bool,
     /// The log level.
-    pub log_level: LevelFilter,
+    pub(crate) log_level: LevelFilter,
     /// The format and the outputs of the log.
     pub(crate) log: LogConfig,
     /// A request that takes longer is logged.
@@ -115,7 +115,7 @@ pub struct MemberConfig {
     /// The file to which calls of clients are logged.
     pub access_log: Option<PathBuf>,
     /// Whether to stop when standard input is closed. For members that another process started.
-    pub until_stdin_closes: bool,
+    pub(crate) until_stdin_closes: bool,
     /// Warnings about the given options, for example about those that have no effect.
     pub warnings: Vec<String>,
 }

@@ -19,7 +19,7 @@ pub struct TlsConfig {
     pub options: TlsOptions,
     /// The validity in years of a self-signed certificate, which is created if `options` names no
     /// certificate. `None`: none is created.
-    pub self_signed_years: Option<u32>,
+    pub(crate) self_signed_years: Option<u32>,
 }
 
 type FileOption = Setting<Option<PathBuf>>;

@@ -25,13 +25,13 @@ pub struct AuthToken(Arc<str>);
 
 impl AuthToken {
     /// The token in a header field, which may begin with `Bearer`.
-    pub fn parse(value: &[u8]) -> Self {
+    pub(crate) fn parse(value: &[u8]) -> Self {
         let value = value.strip_prefix(b"Bearer ").unwrap_or(value);
         Self(String::from_utf8_lossy(value).into())
     }
 
     /// The token itself.
-    pub fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.0
     }
 }
@@ -45,7 +45,7 @@ impl fmt::Debug for AuthToken {
 impl CallMetadata {
     /// Evaluates a header field. An invalid timeout is ignored. Clients of the JSON gateway put
     /// `grpc-metadata-` before the names of metadata.
-    pub fn heed(&mut self, name: &[u8], value: &[u8]) {
+    pub(crate) fn heed(&mut self, name: &[u8], value: &[u8]) {
         let name = name.strip_prefix(b"grpc-metadata-").unwrap_or(name);
         match name {
             b"grpc-timeout" => self.timeout = parse_timeout(value),

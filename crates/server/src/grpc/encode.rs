@@ -10,14 +10,14 @@ pub fn encode(message: &impl Message) -> Bytes {
 }
 
 /// A message in its frame, followed by fields of the message that are already encoded.
-pub fn frame_parts(message: &impl Message, fields: &[Bytes]) -> Bytes {
+pub(crate) fn frame_parts(message: &impl Message, fields: &[Bytes]) -> Bytes {
     let mut frame = BytesMut::new();
     put_frame(&mut frame, message, fields);
     frame.freeze()
 }
 
 /// Appends a message in its frame, followed by fields of it that are already encoded.
-pub fn put_frame(out: &mut BytesMut, message: &impl Message, fields: &[Bytes]) {
+pub(crate) fn put_frame(out: &mut BytesMut, message: &impl Message, fields: &[Bytes]) {
     let length = message.encoded_len() + fields.iter().map(Bytes::len).sum::<usize>();
     out.reserve(PREFIX_BYTES + length);
     put_prefix(out, length);

@@ -3,7 +3,7 @@
 use driftless_api::method::METHODS;
 
 /// The error message for an unknown path: that of `grpc-go`.
-pub fn unknown(path: &str) -> String {
+pub(crate) fn unknown(path: &str) -> String {
     match path.strip_prefix('/').and_then(|path| path.rsplit_once('/')) {
         None => format!("malformed method name: {path:?}"),
         Some((service, method)) if METHODS.iter().any(|known| known.service() == service) => {

@@ -65,7 +65,7 @@ impl<B> Clone for Services<B> {
 
 impl<B> Services<B> {
     /// The counters of the services.
-    pub fn metrics(&self) -> &Arc<Metrics> {
+    pub(crate) fn metrics(&self) -> &Arc<Metrics> {
         self.member().metrics()
     }
 
@@ -144,7 +144,7 @@ impl<B: Backend> Services<B> {
     }
 
     /// The replicated store.
-    pub fn backend(&self) -> &B {
+    pub(crate) fn backend(&self) -> &B {
         self.member().backend()
     }
 

@@ -4,7 +4,7 @@ use super::tokens::{ParentToken, TokenType};
 use std::time::Duration;
 
 /// The default of `--max-request-bytes`.
-pub const REQUEST_BYTES_MAX: usize = 3 << 19;
+pub(crate) const REQUEST_BYTES_MAX: usize = 3 << 19;
 
 /// The limits of the services.
 #[derive(Clone, Debug)]

@@ -10,10 +10,11 @@ use crate::support::{
 use bytes::Bytes;
 use driftless_api::{self as pb, client::KvClient, watch_request::RequestUnion};
 use driftless_harness::report_skipped;
+use driftless_http2::grpc::{Encoding, MessageBuffer, MessageFormat};
 use driftless_kv::auth::{AuthCommand, Permission};
 use driftless_kv::lease::LeaseCommand;
 use driftless_kv::{Command, DeleteRangeRequest, PutRequest};
-use driftless_server::grpc::{CallMetadata, MessageBuffer, Method};
+use driftless_server::grpc::{CallMetadata, MESSAGE_BYTES_MAX, Method};
 use driftless_server::service::{Call, Requests};
 use driftless_server::{Backend as _, ConnectionLimits, Limits, Status};
 use prost::Message;
@@ -135,7 +136,8 @@ impl Stream {
         let task = tokio::spawn(async move {
             services.stream(method, Incoming(incoming), responses, call, None).await
         });
-        Self { requests, frames, buffer: MessageBuffer::default(), task }
+        let buffer = MessageBuffer::new(MessageFormat::new(Encoding::Identity, MESSAGE_BYTES_MAX));
+        Self { requests, frames, buffer, task }
     }
 
     async fn next<A: Message + Default>(&mut self) -> A {

@@ -126,7 +126,7 @@ impl Caller {
 
     /// Makes this the client of one group among many, which has a connection only while it needs one.
     #[must_use]
-    pub fn of_group(mut self) -> Self {
+    pub(crate) fn of_group(mut self) -> Self {
         self.link.is_of_group = true;
         self
     }

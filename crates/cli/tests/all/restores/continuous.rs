@@ -163,7 +163,7 @@ fn check_moments(model: &Model, path: &Path) -> usize {
         let Ok(moment) = directory.at_revision(revision) else { continue };
         let by_time = directory.at_time(moment.time_ms).ok();
         for moment in by_time.into_iter().chain([moment]) {
-            match directory.load(moment, 0) {
+            match directory.load(moment, 0, &std::env::temp_dir(), false) {
                 Ok(backup) => {
                     assert_eq!(backup.revision(), moment.revision);
                     model.assert_had(&backup.reader());
@@ -173,7 +173,7 @@ fn check_moments(model: &Model, path: &Path) -> usize {
                 }
             }
         }
-        restored += usize::from(directory.load(moment, 0).is_ok());
+        restored += usize::from(directory.load(moment, 0, &std::env::temp_dir(), false).is_ok());
     }
     restored
 }
@@ -216,7 +216,7 @@ fn check_damage(model: &Model, directory: &Path, random: &mut Rng) {
 fn last(directory: &Path) -> Result<Backup, String> {
     let directory = BackupDirectory::open(directory).map_err(|error| error.to_string())?;
     let moment = directory.last().map_err(|error| error.to_string())?;
-    directory.load(moment, 0).map_err(|error| error.to_string())
+    directory.load(moment, 0, &std::env::temp_dir(), false).map_err(|error| error.to_string())
 }
 
 fn verify(directory: &Path) -> Result<(), String> {

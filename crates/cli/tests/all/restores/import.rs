@@ -82,7 +82,7 @@ fn import(directory: &Path, log: &[u8]) -> Result<Backup, BackupError> {
     fs::create_dir_all(&folder).unwrap();
     let file = folder.join("0000000000000000-0000000000000000.wal");
     fs::write(file, [log, &vec![0; 70_000]].concat()).unwrap();
-    Backup::of_data_directory(directory, &LoadOptions::default())
+    Backup::of_data_directory(directory, &LoadOptions::default(), &std::env::temp_dir())
 }
 
 /// A write-ahead log, and the state after each of its entries.

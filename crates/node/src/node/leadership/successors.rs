@@ -6,7 +6,7 @@ use driftless_raft::{GroupId, Index, Input, NodeId, Time};
 use std::cmp::Reverse;
 
 /// A host's order of the voters of a group. The voter with the lowest number should lead.
-pub type Preference = fn(GroupId, NodeId) -> u64;
+pub(crate) type Preference = fn(GroupId, NodeId) -> u64;
 
 /// How much the operator and the host want a voter to lead. The lowest value is preferred.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -16,7 +16,7 @@ mod parent;
 
 pub(crate) use clock::answer_with_time;
 pub(crate) use jwt::{Algorithm, KeyError};
-pub use parent::ParentToken;
+pub(crate) use parent::ParentToken;
 
 use crate::backend::Backend;
 use crate::grpc::AuthToken;
