@@ -3,7 +3,7 @@
 //! The failure of one request is no reason to leave a member that serves others. A request that waits
 //! for events has no time limit and no place in the window, so probes show whether its member still serves.
 
-use super::home::Home;
+use super::home::{Home, unidentified};
 use super::route::{Route, name_hosts};
 use super::window::Window;
 use super::wire::{self, Frame, Request, WELCOME, Welcome};
@@ -273,11 +273,12 @@ impl Link {
     fn welcomed(&mut self, now: Time, result: &Bytes) -> Result<(), CallError> {
         let mut welcome: Welcome = decode_tolerantly(&value_in(result)?)
             .map_err(|why| CallError::Refused(format!("its welcome cannot be decoded: {why}")))?;
-        if let Some(identity) = welcome.identity {
-            self.home.admit(now, identity, self.route.addresses())?;
-        }
         if self.is_of_group {
+            // The connection to the host has checked the cluster.
             name_hosts(&mut welcome);
+        } else {
+            let identity = welcome.identity.ok_or_else(unidentified)?;
+            self.home.admit(now, identity, self.route.addresses())?;
         }
         self.route.learn(&welcome);
         let it = self.connection.as_mut().expect("the welcome has arrived on it");
@@ -358,13 +359,18 @@ mod tests {
     use super::*;
     use crate::entry::succeeded;
 
+    fn identified() -> Welcome {
+        let identity = wire::ClusterIdentity { bootstrap: 1, is_successor: Some(false) };
+        Welcome { identity: Some(identity), ..Welcome::default() }
+    }
+
     /// Otherwise the errors of a member without a leader would hold the client, if they arrive in pieces.
     #[test]
     fn only_a_part_of_a_large_result_gives_a_member_more_time() {
         for (arrived_bytes, gets_more_time) in [(100, false), (1_000, true)] {
             let (mut link, mut outcomes) = (Link::new(1, vec!["member".into()]), Vec::new());
             link.advance(Time(0), true, &mut outcomes);
-            link.received(Time(0), &wire::welcome_frame(&Welcome::default()), &mut outcomes);
+            link.received(Time(0), &wire::welcome_frame(&identified()), &mut outcomes);
             link.send(Time(0), 0, Request::Position, Time(u64::MAX));
             let expires_at = link.deadline(false);
 
@@ -383,7 +389,7 @@ mod tests {
         let mut now = Time(0);
         let waits = [1, 1, 1, 2, 2].map(|leader| {
             link.advance(now, true, &mut outcomes);
-            let welcome = Welcome { member: leader, leader: Some(leader), ..Welcome::default() };
+            let welcome = Welcome { member: leader, leader: Some(leader), ..identified() };
             link.received(now, &wire::welcome_frame(&welcome), &mut outcomes);
             link.send(now, 0, Request::Position, Time(u64::MAX));
             let sent_at = std::mem::replace(&mut now, link.deadline(false).expect("it waits"));
@@ -398,7 +404,7 @@ mod tests {
         let (mut link, mut outcomes) = (Link::new(1, vec!["member".into()]), Vec::new());
         let mut now = Time(0);
         link.advance(now, true, &mut outcomes);
-        link.received(now, &wire::welcome_frame(&Welcome::default()), &mut outcomes);
+        link.received(now, &wire::welcome_frame(&identified()), &mut outcomes);
         link.send(now, 0, Request::Wait(0, 0, b"topic"), Time(u64::MAX));
         link.take_output();
         for answer_us in [0, PROBE_US / 2, PROBE_US, WAIT_US, 0] {

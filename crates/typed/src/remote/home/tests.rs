@@ -2,7 +2,7 @@
 
 use crate::error::unavailable;
 use crate::remote::link::Link;
-use crate::remote::wire::{ClusterIdentity, Welcome, welcome_frame};
+use crate::remote::wire::{ClusterIdentity, Frame, Welcome, welcome_frame};
 use crate::{Acceptor, ConnectionId, KnownHosts, Multiplexer, SocketOrder, StreamRead};
 use driftless_node::Lineage;
 use driftless_node::codec::BootstrapId;
@@ -93,17 +93,37 @@ fn a_client_changes_only_to_a_successor_and_only_if_its_own_cluster_is_gone() {
 }
 
 #[test]
-fn the_welcome_of_a_stream_needs_no_identity() {
-    let mut link = Link::new(1, vec!["0".into()]);
-    for identity in [Some(OWN.into()), None] {
-        link.disconnected(Time(0), unavailable("closed", false), &mut Vec::new());
+fn a_member_must_name_its_cluster_except_on_a_stream() {
+    for (identity, is_of_group, is_used) in
+        [(Some(OWN.into()), false, true), (None, false, false), (None, true, true)]
+    {
+        let mut link = Link::new(1, vec!["0".into()]);
+        link.is_of_group = is_of_group;
         link.advance(Time(0), true, &mut Vec::new());
-        link.received(
-            Time(0),
-            &welcome_frame(&Welcome { identity, ..Welcome::default() }),
-            &mut Vec::new(),
-        );
-        assert!(link.welcome().is_some());
+
+        let welcome = welcome_frame(&Welcome { identity, ..Welcome::default() });
+        link.received(Time(0), &welcome, &mut Vec::new());
+        assert_eq!(link.welcome().is_some(), is_used, "{identity:?}, {is_of_group}");
+    }
+}
+
+/// A host of 0.1.6 sends the frame of kind 5 first, and a host of 0.1.7 sends it after its identity.
+#[test]
+fn a_host_must_name_its_cluster_before_it_greets() {
+    for names_cluster in [false, true] {
+        let mut host = Multiplexer::default();
+        if names_cluster {
+            host.send_identity(OWN.into());
+        }
+        let mut frames = host.take_output();
+        Frame::put(&mut frames, 0, |out| out.push(5));
+
+        let mut client = Multiplexer::default();
+        client.open(1, GroupId(1));
+        client.receive(&frames);
+        let mut known = KnownHosts::new(1, vec!["0".into()]);
+        known.handle_frames(Time(0), ConnectionId(0), &mut client).unwrap();
+        assert_eq!(client.is_shut_down(), !names_cluster);
     }
 }
 

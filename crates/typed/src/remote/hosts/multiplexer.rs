@@ -17,7 +17,8 @@ const OPEN: u8 = 1;
 const DATA: u8 = 2;
 const CREDIT: u8 = 3;
 const CLOSE: u8 = 4;
-// Kind 5 is taken: hosts of 0.1.7 send it, and it is ignored like any unknown kind.
+/// Hosts up to 0.1.7 greet with this frame, whose content is not needed. Only 0.1.7 sends an identity before it.
+const OLD_GREETING: u8 = 5;
 const IDENTITY: u8 = 6;
 const ROSTER: u8 = 7;
 
@@ -49,6 +50,8 @@ pub struct Multiplexer {
     writable: BTreeSet<StreamId>,
     /// The streams that could not write, because the output was full.
     waiting_for_socket: BTreeSet<StreamId>,
+    /// Whether the other end has named its cluster.
+    is_identified: bool,
     is_shut_down: bool,
 }
 
@@ -78,6 +81,8 @@ pub(super) enum ControlFrame {
     Open { stream: StreamId, cluster: u64, group: GroupId },
     /// The identity of the host's cluster.
     Identity(ClusterIdentity),
+    /// The host has greeted without an identity.
+    Unidentified,
     /// The hosts with their IDs.
     Roster(Roster),
     /// The other end uses the protocol of a single group. This is its hello, or its refusal.
@@ -248,8 +253,10 @@ impl Multiplexer {
                 IDENTITY => {
                     let value = value_in(&body).map_err(|_| InvalidFrame)?;
                     let identity = decode_tolerantly(&value).map_err(|_| InvalidFrame)?;
+                    self.is_identified = true;
                     return Ok(Some(ControlFrame::Identity(identity)));
                 }
+                OLD_GREETING if !self.is_identified => return Ok(Some(ControlFrame::Unidentified)),
                 ROSTER => {
                     let roster = decode_tolerantly(&body).map_err(|_| InvalidFrame)?;
                     return Ok(Some(ControlFrame::Roster(roster)));
@@ -261,7 +268,7 @@ impl Multiplexer {
     }
 
     /// Tells a client the identity of the cluster.
-    pub(super) fn send_identity(&mut self, identity: ClusterIdentity) {
+    pub(in crate::remote) fn send_identity(&mut self, identity: ClusterIdentity) {
         self.send(StreamId(0), IDENTITY, &succeeded(&identity).expect("it has only numbers"));
     }
 
