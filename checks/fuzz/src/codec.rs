@@ -2,7 +2,7 @@
 //! parser.
 
 use bytes::Bytes;
-use driftless_codec::frame::{HEADER_BYTES, PeerFrame};
+use driftless_codec::frame::HEADER_BYTES;
 use driftless_codec::raft::{GroupId, HardState, Index, Membership, NodeId, Position, Term};
 use driftless_codec::record::{
     Content, EntryHead, Head, HeadContent, RECORD_ALIGNMENT, Salt, Stamp, State, encode,

@@ -1,7 +1,7 @@
 //! The metadata group, the requests between hosts, and their backups.
 
 use bytes::Bytes;
-use driftless_host::{BackupFile, Command, Metadata, HostRequest, HostResponse, Survey};
+use driftless_host::{BackupFile, Command, HostRequest, HostResponse, Metadata, Survey};
 use driftless_machine::{AppliedPosition, Batch, StateMachine};
 use driftless_raft::{GroupId, NodeId};
 

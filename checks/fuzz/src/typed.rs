@@ -5,7 +5,10 @@ use driftless_codec::{Version, Versions};
 use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine, Tick};
 use driftless_raft::Time;
 use driftless_typed::wire::{self, Request};
-use driftless_typed::{App, CallError, Context, Typed, Caller, Entry, Origin, Wish, admit, encode_request, failed, value_in};
+use driftless_typed::{
+    App, CallError, Caller, Context, Entry, Origin, Typed, Wish, admit, encode_request, failed,
+    value_in,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;

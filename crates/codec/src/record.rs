@@ -49,7 +49,7 @@ impl Salt {
     }
 
     /// The checksum of `bytes` in this data directory.
-    pub(crate) fn checksum(self, bytes: &[u8]) -> u32 {
+    pub fn checksum(self, bytes: &[u8]) -> u32 {
         crc32c::crc32c_append(self.0, bytes)
     }
 }

@@ -54,12 +54,12 @@ impl Notes {
     }
 
     /// Replaces the records of `group` with those of the copy that was written last.
-    pub(crate) fn replace_with_copy(&mut self, group: GroupId) {
+    pub fn replace_with_copy(&mut self, group: GroupId) {
         self.put_header(group, REPLACE_WITH_COPY);
     }
 
     /// The notes as they are stored in a mark.
-    pub(crate) fn as_bytes(&self) -> &[u8] {
+    pub fn as_bytes(&self) -> &[u8] {
         &self.encoded
     }
 

@@ -119,7 +119,9 @@ impl Decision {
             Note::SnapshotCovered { .. } => "SN.3",
             Note::MembershipInForce { .. } => "MC.1",
             Note::ChangeRefused { reason: ChangeRefusal::ChangeOpen { .. } } => "MC.2",
-            Note::ChangeRefused { reason: ChangeRefusal::TermNotCommitted } => "MC.3",
+            Note::ChangeRefused {
+                reason: ChangeRefusal::TermNotCommitted | ChangeRefusal::AwaitsAnswers,
+            } => "MC.3",
             Note::TransferStarted { .. } => "LT.1",
             Note::TransferHandedOver { .. } => "LT.2",
             Note::TransferTaken { .. } => "LT.3",

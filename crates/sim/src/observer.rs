@@ -13,7 +13,8 @@ use driftless_node::{Event, LogDone, Node};
 /// ```
 /// # #[path = "../tests/all/support/mod.rs"] mod registers;
 /// # use registers::Clients;
-/// use driftless_sim::{Observation, Observer, Plan, World};
+/// use driftless_sim::internal::{Observation, Observer};
+/// use driftless_sim::{Plan, World};
 ///
 /// struct FrameCounter(u64);
 ///

@@ -133,7 +133,7 @@ impl<'a> Entry<'a> {
     }
 
     /// `None` if this version of Driftless has not written these bytes.
-    pub(crate) fn decode(bytes: &'a [u8]) -> Option<Self> {
+    pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (&[FORMAT, kind], mut rest) = bytes.split_first_chunk()? else { return None };
         match kind {
             COMMAND | REQUEST => {
@@ -212,7 +212,7 @@ pub(crate) fn succeeded_in(
 }
 
 /// Encodes a result with an error.
-pub(crate) fn failed(error: &CallError) -> Bytes {
+pub fn failed(error: &CallError) -> Bytes {
     let mut out = vec![ERROR];
     encode(error, &mut out).expect("numbers and texts can be encoded");
     out.into()

@@ -53,7 +53,7 @@ pub use encoding::{
     Summary, decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
     encode_checked, encode_request, encode_summarized, fingerprint, summarize,
 };
-pub use entry::{ClientAddress, Entry, Origin, reply_in, succeeded, value_in};
+pub use entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
 pub use error::{command_error, read_error, unavailable};
 pub use feed::{Cursor, Delivery, Emitted, EventBudget};
 pub use machine::inspected;

@@ -134,7 +134,9 @@ fn check_release(release: &str, user: &[&str]) {
     if let Ok(leases) = std::fs::read_to_string(home.join("leases.txt")) {
         let listed = all[0].exec(&as_user(&["lease", "list"]));
         let mut ids = leases.lines().filter(|line| !line.starts_with("found"));
-        assert!(ids.all(|id| listed.contains(id)), "{listed}");
+        // etcdctl has padded them with zeros.
+        let is_listed = |id: &str| listed.lines().any(|line| line == id.trim_start_matches('0'));
+        assert!(ids.all(is_listed), "{listed}");
     }
 
     // It continues from there, and new writes survive a restart.

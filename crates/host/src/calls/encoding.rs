@@ -21,7 +21,7 @@ const INTEGRITIES: [Integrity; 3] = [Integrity::Intact, Integrity::NewDisk, Inte
 
 impl HostRequest {
     /// The body of its frame.
-    pub(crate) fn encode(self) -> Bytes {
+    pub fn encode(self) -> Bytes {
         let mut out = BytesMut::new();
         match self {
             Self::Members => out.put_u8(MEMBERS),
@@ -40,7 +40,7 @@ impl HostRequest {
     }
 
     /// Decodes the body of a frame. Later versions may append fields.
-    pub(crate) fn decode(body: Bytes) -> Result<Self, DecodeError> {
+    pub fn decode(body: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(body);
         Ok(match reader.u8("the kind")? {
             MEMBERS => Self::Members,
@@ -57,7 +57,7 @@ impl HostRequest {
 
 impl HostResponse {
     /// The body of its frame.
-    pub(crate) fn encode(&self) -> Bytes {
+    pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::new();
         match self {
             Self::Members(report) => {
@@ -86,7 +86,7 @@ impl HostResponse {
     }
 
     /// Decodes the body of a frame. Later versions may append fields.
-    pub(crate) fn decode(body: Bytes) -> Result<Self, DecodeError> {
+    pub fn decode(body: Bytes) -> Result<Self, DecodeError> {
         let reader = &mut Reader::new(body);
         Ok(match reader.u8("the kind")? {
             MEMBERS => Self::Members(Box::new(HostReport {

@@ -35,7 +35,7 @@ pub fn hello(cluster: u64) -> Vec<u8> {
 }
 
 /// The cluster in a hello.
-pub(crate) fn cluster_in(hello: &[u8]) -> Option<u64> {
+pub fn cluster_in(hello: &[u8]) -> Option<u64> {
     Some(u64::from_le_bytes(hello.strip_prefix(MAGIC)?.try_into().ok()?))
 }
 
@@ -129,7 +129,7 @@ impl<'a> Request<'a> {
     }
 
     /// The request in a body, and how long the member may wait.
-    pub(crate) fn decode(mut body: &'a [u8]) -> Option<(Self, Duration)> {
+    pub fn decode(mut body: &'a [u8]) -> Option<(Self, Duration)> {
         let wait = Duration::from_millis(body.try_get_u32_le().ok()?.into());
         let request = match body.try_get_u8().ok()? {
             OPEN if body.is_empty() => Self::Open,
