@@ -5,6 +5,6 @@
 use driftless_fuzz::host;
 
 libfuzzer_sys::fuzz_target!(
-    init: driftless_fuzz::write_seeds(&host::directory_seeds()),
-    |input: &[u8]| host::directory(input)
+    init: driftless_fuzz::write_seeds(&host::metadata_seeds()),
+    |input: &[u8]| host::metadata(input)
 );
