@@ -8,8 +8,8 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use bytes::Bytes;
 use clap::Args;
 use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, WORLDS_TO_MEET_ALL};
-use driftless_sim::plan::Sabotage;
-use driftless_sim::{Campaign, Progress, Scenario, Verdict};
+use driftless_sim::scenario::Sabotage;
+use driftless_sim::{Campaign, Progress, Scenario, Situation, Verdict};
 use driftless_workload::{SimRecorder, shrink};
 use std::io::{IsTerminal, Write};
 use std::net::SocketAddr;
@@ -95,7 +95,7 @@ const MUTATIONS_OF_HOSTS: [Sabotage; 8] = [
 impl SimArguments {
     /// Applies `--mutation` and `--hosts`.
     fn adapt(&self, mut scenario: Scenario) -> Scenario {
-        scenario.plan.sabotage = self.mutation;
+        scenario.sabotage = self.mutation;
         if self.hosts { scenario.on_hosts() } else { scenario }
     }
 
@@ -167,7 +167,7 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
     // If the output is closed (`| head`), the simulation stops.
     let tell = |line: &str| print(&format!("{line}\n")).unwrap_or_else(|failure| failure.exit());
     let is_recorded = arguments.watch || arguments.record.is_some();
-    let mut recorder = is_recorded.then(|| SimRecorder::new(&scenario.plan, &command));
+    let mut recorder = is_recorded.then(|| SimRecorder::new(&scenario, &command));
     let outcome = driftless_workload::run(scenario, Some(tell), recorder.as_mut());
     let verdict = match &outcome.failure {
         Some(failure) => format!("FAILED: {failure}"),
@@ -224,7 +224,7 @@ fn run_campaign(arguments: &SimArguments) -> Result<bool, Failure> {
     let missing = if arguments.hosts && must_meet_all {
         verdict.report.missing_on_hosts()
     } else {
-        verdict.missing.iter().map(|situation| situation.text()).collect()
+        verdict.missing.clone()
     };
     match tell(&verdict, &missing, arguments, began) {
         // The exit code still contains the result.
@@ -238,7 +238,7 @@ fn run_campaign(arguments: &SimArguments) -> Result<bool, Failure> {
 /// Prints the result of a campaign. `missing` has the required situations that never occurred.
 fn tell(
     verdict: &Verdict,
-    missing: &[&str],
+    missing: &[Situation],
     arguments: &SimArguments,
     began: Instant,
 ) -> Result<(), Failure> {
@@ -256,7 +256,7 @@ fn tell(
         }
     }
     for situation in missing {
-        print(&format!("\nnever occurred: {situation}\n"))?;
+        print(&format!("\nnever occurred: {}\n", situation.text()))?;
     }
     let summary = match (verdict.failures.len(), missing.len()) {
         (0, 0) => "no failures".to_owned(),

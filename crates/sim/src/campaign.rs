@@ -1,13 +1,11 @@
 //! Runs many simulations in parallel.
 
-use crate::plan::Plan;
-use crate::plan::defaults::DEFAULT_OPTIONS_SEEDS;
-use crate::plan::scenario::Scenario;
 use crate::property::Failure;
-use crate::report::{RunReport, Situation};
-use crate::workload::Workload;
-use crate::world::{Outcome, World};
-use driftless_node::machine::StateMachine;
+use crate::report::RunReport;
+use crate::scenario::Scenario;
+use crate::scenario::defaults::DEFAULT_OPTIONS_SEEDS;
+use crate::situation::Situation;
+use crate::world::Outcome;
 use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -82,39 +80,6 @@ impl Campaign {
         run: impl Fn(Scenario) -> Outcome + Sync,
         on_progress: impl Fn(Progress) + Sync,
     ) -> Verdict {
-        let mut verdict = self.run_seeds(|seed| run(Scenario::draw(seed)), on_progress);
-        // Some situations need other options, such as reads by lease.
-        if DEFAULT_OPTIONS_SEEDS.contains(&self.from) {
-            verdict.missing.clear();
-        }
-        verdict
-    }
-
-    /// Like [`run_scenarios`](Self::run_scenarios), but runs the [plan](Plan::draw) of each seed, with a
-    /// workload made for it. These plans combine fewer kinds of faults, and are the same in every release.
-    pub fn run<M, W>(
-        &self,
-        workload: impl Fn(&Plan) -> W + Sync,
-        on_progress: impl Fn(Progress) + Sync,
-    ) -> Verdict
-    where
-        M: StateMachine,
-        W: Workload<M>,
-    {
-        let run = |seed| {
-            let plan = Plan::draw(seed);
-            let workload = workload(&plan);
-            World::<M, W>::new(plan, workload).run()
-        };
-        self.run_seeds(run, on_progress)
-    }
-
-    /// Calls `run` for each seed, in parallel, and sums the outcomes.
-    fn run_seeds(
-        &self,
-        run: impl Fn(u64) -> Outcome + Sync,
-        on_progress: impl Fn(Progress) + Sync,
-    ) -> Verdict {
         let next = AtomicU64::new(0);
         let ended = Mutex::new((0, Verdict::default()));
         let work = || {
@@ -124,7 +89,7 @@ impl Campaign {
                     return;
                 }
                 let seed = self.from.wrapping_add(number);
-                let outcome = run(seed);
+                let outcome = run(Scenario::draw(seed));
                 let mut ended = ended.lock().unwrap_or_else(PoisonError::into_inner);
                 let (done, verdict) = &mut *ended;
                 *done += 1;
@@ -142,7 +107,8 @@ impl Campaign {
         });
         let (_, mut verdict) = ended.into_inner().unwrap_or_else(PoisonError::into_inner);
         verdict.failures.sort_by_key(|(seed, _)| *seed);
-        if self.seeds >= WORLDS_TO_MEET_ALL {
+        // Some situations need other options than the default ones, such as reads by lease.
+        if self.seeds >= WORLDS_TO_MEET_ALL && !DEFAULT_OPTIONS_SEEDS.contains(&self.from) {
             verdict.missing = verdict.report.missing();
         }
         verdict

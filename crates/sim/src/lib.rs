@@ -42,12 +42,9 @@
 //!
 //! # Run simulations
 //!
-//! - A [`Scenario`] contains the settings and the faults of a seed. Most [faults](plan::Fault) are in its
-//!   [`Plan`]. [`Distance`] and [`PacketLoss`] describe a wide-area network.
-//! - [`Plan::draw`] gives the same plan in every release. With such a plan, snapshots are slow only in the
-//!   seeds from 800,000,000 to 899,999,999, state machines are blocked only from 900,000,000 to
-//!   999,999,999, and members are far apart only from [`Plan::FIRST_DISTANT_SEED`] on.
-//! - A [`World`] runs a single scenario or plan, and returns an [`Outcome`].
+//! - A [`Scenario`] contains the settings and the [faults](scenario::Fault) of a run. [`Scenario::draw`] derives
+//!   them from a seed, and a test adds its own faults to [`Scenario::without_faults`].
+//! - A [`World`] runs a single scenario, and returns an [`Outcome`].
 //! - A [`Campaign`] runs many seeds on all cores, and reports its [`Progress`].
 //!
 //! # Investigate a failure
@@ -60,7 +57,7 @@
 //!
 //! - A [`RunReport`] counts each [`Situation`] that occurred. A campaign of a thousand simulations
 //!   fails if a required situation never occurred.
-//! - [`Sabotage`](plan::Sabotage) breaks the simulated environment on purpose, to show that the checks
+//! - [`Sabotage`](scenario::Sabotage) breaks the simulated environment on purpose, to show that the checks
 //!   detect it.
 //!
 //! # Check the history of another system
@@ -85,7 +82,7 @@
 //! | `cluster/` | The members with their processes, disks and links. |
 //! | `invariants/` | The checks after each step, and the global state that they need. |
 //! | `engine/` | Virtual time, the event queue, connections and the trace. |
-//! | `plan/` | The settings and faults that a seed determines in advance. |
+//! | `scenario/` | The settings and faults that a seed determines in advance. |
 //!
 //! Disk work is executed at the end of its virtual time, so that a crash before then leaves it half
 //! done.
@@ -110,13 +107,14 @@ mod neighbours;
 mod observer;
 mod operator;
 mod outage;
-pub mod plan;
 mod property;
 pub mod random;
 pub mod register;
 mod report;
+pub mod scenario;
 mod shrink;
 mod simulation;
+mod situation;
 mod stall;
 mod standalone;
 mod system;
@@ -126,11 +124,11 @@ mod world;
 
 pub use application::{AskResult, Host};
 pub use campaign::{Campaign, Progress, Verdict};
-pub use plan::Plan;
-pub use plan::distance::{Distance, PacketLoss};
-pub use plan::scenario::Scenario;
 pub use property::{Failure, Property};
-pub use report::{RunReport, Situation};
+pub use report::RunReport;
+pub use scenario::Scenario;
+pub use situation::Situation;
+pub use stall::Stall;
 pub use typed::{SimulationError, simulate};
 pub use workload::{Ask, HistoryOf, Request, Workload};
 pub use world::{Narrator, Outcome, World};
@@ -146,8 +144,7 @@ pub mod internal {
     pub use crate::campaign::WORLDS_TO_MEET_ALL;
     pub use crate::neighbours::run_with_neighbours;
     pub use crate::observer::{EventKind, MemberView, Observation, Observer, StepInput};
-    pub use crate::plan::defaults::DEFAULT_OPTIONS_SEEDS;
+    pub use crate::scenario::defaults::DEFAULT_OPTIONS_SEEDS;
     pub use crate::shrink::{Shrunk, shrink};
-    pub use crate::stall::failure_kind;
     pub use crate::typed::typed_world;
 }

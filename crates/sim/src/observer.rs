@@ -14,7 +14,7 @@ use driftless_node::{Event, LogDone, Node};
 /// # #[path = "../tests/all/support/mod.rs"] mod registers;
 /// # use registers::Clients;
 /// use driftless_sim::internal::{Observation, Observer};
-/// use driftless_sim::{Plan, World};
+/// use driftless_sim::{Scenario, World};
 ///
 /// struct FrameCounter(u64);
 ///
@@ -25,7 +25,7 @@ use driftless_node::{Event, LogDone, Node};
 /// }
 ///
 /// let mut frames = FrameCounter(0);
-/// World::new(Plan::draw(7), Clients::default()).observed(&mut frames).run();
+/// World::of_scenario(Scenario::draw(7), Clients::default()).observed(&mut frames).run();
 /// assert!(frames.0 > 0);
 /// ```
 pub trait Observer {

@@ -1,7 +1,9 @@
 //! The checked properties, and how a check reports a violation.
 
+use crate::stall::Stall;
 use driftless_host::METADATA_GROUP;
 use driftless_node::raft::GroupId;
+use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 /// A property that every simulation checks.
@@ -68,14 +70,52 @@ pub enum Property {
 
 /// A violated property.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{property:?} violated at {:.6} s: {detail}", *at_us as f64 / 1e6)]
 pub struct Failure {
     /// The property.
     pub property: Property,
+    /// The way in which [`Property::Liveness`] is violated. `None` for all other properties.
+    pub stall: Option<Stall>,
     /// When, in virtual microseconds.
     pub at_us: u64,
     /// Details.
     pub detail: String,
+}
+
+impl Failure {
+    /// A sentence that is the same for all failures of one kind. Shrinking keeps it, and a search sorts by it.
+    pub fn kind(&self) -> String {
+        match (self.stall, self.property) {
+            (Some(stall), _) => stall.sentence().to_owned(),
+            (None, Property::NoPanic) => format!("A panic says \"{}\"", wording(&self.detail)),
+            (None, property) => format!("{property:?} is violated"),
+        }
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} violated at {:.6} s: ", self.property, self.at_us as f64 / 1e6)?;
+        if let Some(stall) = self.stall {
+            write!(f, "{}: ", stall.sentence())?;
+        }
+        f.write_str(&self.detail)
+    }
+}
+
+/// The first line of a message, with N for each number. The numbers of one panic change from run to run.
+fn wording(message: &str) -> String {
+    let line = message.lines().next().unwrap_or_default();
+    let mut wording = String::new();
+    let mut is_in_number = false;
+    for character in line.chars() {
+        if !character.is_ascii_digit() {
+            wording.push(character);
+        } else if !is_in_number {
+            wording.push('N');
+        }
+        is_in_number = character.is_ascii_digit();
+    }
+    wording
 }
 
 /// A check inside a workload can only return a text, or panic. It names the violated property here first.
@@ -86,16 +126,31 @@ pub(crate) type Check = Result<(), Breach>;
 
 /// A [`Failure`] without its time.
 #[derive(Debug)]
-pub(crate) struct Breach(pub(crate) Property, pub(crate) String);
+pub(crate) struct Breach {
+    pub(crate) property: Property,
+    pub(crate) stall: Option<Stall>,
+    pub(crate) detail: String,
+}
 
 impl Breach {
+    /// A violation of safety. Those of liveness come from [`Stall::because`].
+    pub(crate) fn new(property: Property, detail: String) -> Self {
+        assert_ne!(property, Property::Liveness, "a stall needs its kind");
+        Self { property, stall: None, detail }
+    }
+
+    /// Adds text to the end of the details.
+    pub(crate) fn followed_by(self, text: impl fmt::Display) -> Self {
+        Self { detail: format!("{}{text}", self.detail), ..self }
+    }
+
     /// Names the hosted group in which the property is violated.
     pub(crate) fn in_group(self, group: GroupId) -> Self {
-        let Self(property, detail) = self;
-        match group {
-            METADATA_GROUP => Self(property, format!("the metadata group: {detail}")),
-            GroupId(id) => Self(property, format!("group {id}: {detail}")),
-        }
+        let detail = match group {
+            METADATA_GROUP => format!("the metadata group: {}", self.detail),
+            GroupId(id) => format!("group {id}: {}", self.detail),
+        };
+        Self { detail, ..self }
     }
 }
 
@@ -103,7 +158,7 @@ impl Breach {
 macro_rules! ensure {
     ($condition:expr, $property:ident, $($reason:tt)+) => {
         if !$condition {
-            return Err($crate::property::Breach(
+            return Err($crate::property::Breach::new(
                 $crate::property::Property::$property,
                 format!($($reason)+),
             ));

@@ -1,8 +1,7 @@
 //! Reduces a failing simulation: removes faults as long as it still fails.
 
-use crate::plan::scenario::Scenario;
 use crate::property::Failure;
-use crate::stall::failure_kind;
+use crate::scenario::Scenario;
 use crate::world::Outcome;
 
 /// A failing simulation with as few faults as could be found.
@@ -42,11 +41,11 @@ fn remove_faults(
         }
         tried += 1;
         let failure = run(faults).failure?;
-        as_before.is_none_or(|kind| kind == failure_kind(&failure)).then_some(failure)
+        as_before.is_none_or(|kind| kind == failure.kind()).then_some(failure)
     };
     let mut kept: Vec<usize> = (0..times_us.len()).collect();
     let mut failure = fails(&kept, None)?;
-    let kind = failure_kind(&failure);
+    let kind = failure.kind();
     // Faults after the failure cannot have caused it.
     kept.retain(|number| times_us[*number] <= failure.at_us);
     match fails(&kept, Some(&kind)) {
@@ -83,8 +82,13 @@ mod tests {
     fn a_failure_of_progress_keeps_its_kind() {
         let run = |faults: &[usize]| {
             let stall = if faults.contains(&2) { Stall::Move } else { Stall::Service };
-            let detail = stall.because(faults.len());
-            let failure = Some(Failure { property: Property::Liveness, at_us: 0, detail });
+            let detail = faults.len().to_string();
+            let failure = Some(Failure {
+                property: Property::Liveness,
+                stall: Some(stall),
+                at_us: 0,
+                detail,
+            });
             Outcome { report: RunReport::default(), trace: 0, failure }
         };
         assert_eq!(remove_faults(&[0; 5], u64::MAX, &run).unwrap().faults, [2]);
@@ -95,7 +99,8 @@ mod tests {
         let run = |faults: &[usize]| {
             let what = if faults.contains(&2) { "is not committed" } else { "is missing" };
             let detail = format!("entry {} {what}\n  left: {faults:?}", 4 * faults.len());
-            let failure = Some(Failure { property: Property::NoPanic, at_us: 0, detail });
+            let failure =
+                Some(Failure { property: Property::NoPanic, stall: None, at_us: 0, detail });
             Outcome { report: RunReport::default(), trace: 0, failure }
         };
         assert_eq!(remove_faults(&[0; 5], u64::MAX, &run).unwrap().faults, [2]);

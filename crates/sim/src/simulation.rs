@@ -12,17 +12,16 @@ use crate::cluster::single::GROUP;
 use crate::engine::event::{FaultEvent, OperatorEvent, Phase, SimEvent};
 use crate::engine::trace::Narrator;
 use crate::erased::Workloads;
-use crate::faults::{Faults, Spoil, schedule_plan};
+use crate::faults::{Faults, Spoil, schedule_faults};
 use crate::majority::HealthyMajority;
 use crate::observer::{Observation, Observer};
 use crate::operator::Operator;
 use crate::outage::Outage;
-use crate::plan::Sabotage;
-use crate::plan::distance::Distance;
-use crate::plan::scenario::Scenario;
 use crate::property::{Breach, Failure, Property, Violated};
 use crate::random::Random;
 use crate::report::RunReport;
+use crate::scenario::Sabotage;
+use crate::scenario::Scenario;
 use crate::stall::Stall;
 use crate::system::System;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -48,7 +47,6 @@ pub struct Outcome {
 pub(crate) struct Setup<'a> {
     pub(crate) scenario: Scenario,
     pub(crate) workloads: Workloads<'a>,
-    pub(crate) distance: Option<Distance>,
     pub(crate) narrator: Option<Narrator<'a>>,
     pub(crate) observer: Option<&'a mut dyn Observer>,
     pub(crate) spoil: Option<Spoil<'a>>,
@@ -71,29 +69,24 @@ struct Simulation<'a> {
 
 impl<'a> Simulation<'a> {
     fn new(setup: Setup<'a>) -> Self {
-        let Setup { mut scenario, workloads, distance, narrator, observer, spoil, violated } =
-            setup;
-        let plan = &mut scenario.plan;
-        if plan.sabotage == Some(Sabotage::HideDrift) {
+        let Setup { mut scenario, workloads, narrator, observer, spoil, violated } = setup;
+        if scenario.sabotage == Some(Sabotage::HideDrift) {
             // One clock runs far slower than the others.
-            plan.clock_rates_ppm.fill(1_600_000);
-            if let Some(first) = plan.clock_rates_ppm.first_mut() {
+            scenario.clock_rates_ppm.fill(1_600_000);
+            if let Some(first) = scenario.clock_rates_ppm.first_mut() {
                 *first = 400_000;
             }
-            plan.lease_drift_ppm = Some(200);
+            scenario.lease_drift_ppm = Some(200);
         }
 
-        let mut random = Random::new(plan.seed ^ 0x776f_726c_6421);
-        let clients = Clients::new(plan, workloads, random.split());
-        let operator = Operator::new(plan.members + 1);
+        let mut random = Random::new(scenario.seed ^ 0x776f_726c_6421);
+        let clients = Clients::new(&scenario, workloads, random.split());
+        let operator = Operator::new(scenario.members + 1);
         let outage = Outage::new(scenario.outage.clone());
         let mut cluster = Cluster::new(scenario, random);
         let mut faults = Faults::new();
 
         cluster.trace.narrator = narrator;
-        if let Some(distance) = distance {
-            cluster.distance = distance;
-        }
         if let Some(observer) = observer {
             cluster.set_observer(observer);
         }
@@ -117,10 +110,11 @@ impl<'a> Simulation<'a> {
         let run = run.unwrap_or_else(|panic| {
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(ToString::to_string));
-            Err(Breach(Property::NoPanic, text.unwrap_or_default()))
+            Err(Breach::new(Property::NoPanic, text.unwrap_or_default()))
         });
         let System { mut cluster, clients, .. } = self.system;
-        let failure = run.err().map(|Breach(property, detail)| Failure {
+        let failure = run.err().map(|Breach { property, stall, detail }| Failure {
+            stall,
             property: self.violated.get().copied().unwrap_or(property),
             at_us: cluster.now,
             detail,
@@ -140,7 +134,7 @@ impl<'a> Simulation<'a> {
         while self.system.cluster.phase != Phase::Ended {
             let Some(event) = self.system.cluster.next_event() else {
                 let text = "the event queue is empty before the end of the run";
-                return Err(Breach(Property::Liveness, Stall::Run.because(text)));
+                return Err(Stall::Run.because(text));
             };
             Stall::Run.unless(self.system.cluster.report.events <= EVENTS_MAX, || {
                 format!("it has more than {EVENTS_MAX} events")
@@ -154,15 +148,9 @@ impl<'a> Simulation<'a> {
 
     fn begin(&mut self) -> Result<(), Breach> {
         let system = &mut self.system;
-        let plan = system.cluster.plan.to_string();
-        system.cluster.log(|| plan);
-        let further = system.cluster.impairments.len() + system.cluster.distance.losses.len();
-        if further > 0 {
-            system.cluster.log(|| {
-                format!("further faults of snapshots, state machines and links: {further}")
-            });
-        }
-        if let Some(settings) = system.cluster.host_settings {
+        let title = system.cluster.scenario.to_string();
+        system.cluster.log(|| title);
+        if let Some(settings) = system.cluster.scenario.host_settings {
             system.cluster.log(|| settings.to_string());
             system.start_initial_members()?;
             system.cluster.after(0, OperatorEvent::ChangeGroups);
@@ -172,7 +160,7 @@ impl<'a> Simulation<'a> {
             system.start_initial_members()?;
             system.clients.begin(&mut system.cluster, GROUP);
         }
-        schedule_plan(&mut system.cluster);
+        schedule_faults(&mut system.cluster);
         Ok(())
     }
 

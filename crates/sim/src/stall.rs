@@ -1,22 +1,19 @@
 //! The kinds of failures of progress. Shrinking keeps the kind, and a search sorts its failures by it.
-//!
-//! The description of a [`Failure`] begins with the sentence of its kind.
 
-use crate::property::{Breach, Failure, Property};
+use crate::property::{Breach, Property};
 use std::fmt::Display;
 
 macro_rules! stalls {
     ($($name:ident: $sentence:literal,)*) => {
         /// A way in which a cluster violates [`Property::Liveness`].
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-        pub(crate) enum Stall {
+        #[non_exhaustive]
+        pub enum Stall {
             $(#[doc = $sentence] $name,)*
         }
 
         impl Stall {
-            const ALL: &[Self] = &[$(Self::$name),*];
-
-            fn sentence(self) -> &'static str {
+            pub(crate) fn sentence(self) -> &'static str {
                 match self {
                     $(Self::$name => $sentence,)*
                 }
@@ -61,39 +58,13 @@ stalls! {
 }
 
 impl Stall {
-    /// The description of a failure of this kind.
-    pub(crate) fn because(self, why: impl Display) -> String {
-        format!("{}: {why}", self.sentence())
+    /// A violation of this kind.
+    pub(crate) fn because(self, why: impl Display) -> Breach {
+        Breach { property: Property::Liveness, stall: Some(self), detail: why.to_string() }
     }
 
     /// Fails the run with this kind, unless the condition holds.
     pub(crate) fn unless(self, holds: bool, why: impl FnOnce() -> String) -> Result<(), Breach> {
-        if holds { Ok(()) } else { Err(Breach(Property::Liveness, self.because(why()))) }
+        if holds { Ok(()) } else { Err(self.because(why())) }
     }
-}
-
-/// A sentence that is the same for all failures of one kind.
-pub fn failure_kind(failure: &Failure) -> String {
-    let mut sentences = Stall::ALL.iter().map(|stall| stall.sentence());
-    match (failure.property, sentences.find(|sentence| failure.detail.contains(sentence))) {
-        (Property::Liveness, Some(sentence)) => sentence.to_owned(),
-        (Property::NoPanic, _) => format!("A panic says \"{}\"", wording(&failure.detail)),
-        (property, _) => format!("{property:?} is violated"),
-    }
-}
-
-/// The first line of a message, with N for each number. The numbers of one panic change from run to run.
-fn wording(message: &str) -> String {
-    let line = message.lines().next().unwrap_or_default();
-    let mut wording = String::new();
-    let mut is_in_number = false;
-    for character in line.chars() {
-        if !character.is_ascii_digit() {
-            wording.push(character);
-        } else if !is_in_number {
-            wording.push('N');
-        }
-        is_in_number = character.is_ascii_digit();
-    }
-    wording
 }

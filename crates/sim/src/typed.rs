@@ -10,11 +10,10 @@ use crate::describe::describe_call;
 use crate::emitted::EventLog;
 use crate::erased::{AnyReader, RemoteApp};
 use crate::linearizable::Model;
-use crate::plan::Fault;
-
-use crate::plan::scenario::Scenario;
 use crate::property::{Failure, Property, Violated};
 use crate::random::{Random, hash_bytes};
+use crate::scenario::Fault;
+use crate::scenario::Scenario;
 use crate::workload::{Ask, Request, Workload};
 use crate::world::World;
 use bytes::Bytes;
@@ -135,21 +134,21 @@ pub fn typed_world<A: App>(
 }
 
 fn fit_to_any_app(scenario: &mut Scenario) {
-    let plan = &mut scenario.plan;
     // The recovery from one survivor may discard entries that other members have applied.
-    plan.faults.retain(|planned| !matches!(planned.fault, Fault::LoseQuorum { .. }));
+    scenario.faults.retain(|planned| !matches!(planned.fault, Fault::LoseQuorum { .. }));
     // The whole state is checked after each command, so the time grows with the square of their number.
-    plan.think_us_max = plan.think_us_max.max(2 * plan.active_us * plan.clients / COMMANDS);
+    scenario.think_us_max =
+        scenario.think_us_max.max(2 * scenario.active_us * scenario.clients / COMMANDS);
     // It limits the time until the next write, which depends on the callers and their commands here.
-    plan.unchecked.extend([Property::SurvivesOneLoss]);
+    scenario.unchecked.extend([Property::SurvivesOneLoss]);
     // Commands of any size must fit.
-    plan.pending_bytes_max = plan.pending_bytes_max.max(64 << 20);
+    scenario.pending_bytes_max = scenario.pending_bytes_max.max(64 << 20);
     // Large commands and states must pass the links in time.
-    if scenario.distance.latency_spread_us > 0 {
-        plan.snapshot_chunk_bytes *= 32;
+    if scenario.latency_spread_us > 0 {
+        scenario.snapshot_chunk_bytes *= 32;
     }
-    if !plan.loses_one_at_a_time() {
-        for planned in &mut plan.faults {
+    if !scenario.loses_one_at_a_time() {
+        for planned in &mut scenario.faults {
             if let Fault::Bandwidth { us_per_kib } = &mut planned.fault {
                 *us_per_kib /= 32;
             }

@@ -22,7 +22,7 @@ use driftless_node::raft::NodeId;
 /// use driftless_node::raft::NodeId;
 /// use driftless_sim::random::Random;
 /// use driftless_sim::register::{Access, Registers, Seen, Verb};
-/// use driftless_sim::{Ask, Plan, Request, Workload, World};
+/// use driftless_sim::{Ask, Scenario, Request, Workload, World};
 ///
 /// type Input = Access<usize, u64>;
 /// const READ: Input = Access { key: 0, verb: Verb::Read };
@@ -64,7 +64,7 @@ use driftless_node::raft::NodeId;
 ///     }
 /// }
 ///
-/// assert_eq!(World::new(Plan::draw(7), Writers { last_value: 0 }).run().failure, None);
+/// assert_eq!(World::of_scenario(Scenario::draw(7), Writers { last_value: 0 }).run().failure, None);
 /// ```
 pub trait Workload<M: StateMachine> {
     /// The sequential specification of the machine.

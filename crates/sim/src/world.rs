@@ -6,10 +6,8 @@ pub use crate::simulation::Outcome;
 use crate::erased::{AnyMachine, GroupWorkload, RemoteApp, Workloads, erase_workload};
 use crate::faults::Spoil;
 use crate::observer::Observer;
-use crate::plan::Plan;
-use crate::plan::distance::Distance;
-use crate::plan::scenario::Scenario;
 use crate::property::Violated;
+use crate::scenario::Scenario;
 use crate::simulation::{self, Setup};
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
@@ -17,28 +15,27 @@ use std::marker::PhantomData;
 
 /// A simulation of the machine `M` under the workload `W`.
 ///
-/// Create it from a [`Scenario`] or a [`Plan`], add an event log or an observer if you need them, and
+/// Create it from a [`Scenario`], add an event log if you need one, and
 /// [`run`](Self::run) it. Here, `Clients` is the [`Workload`] of `examples/registers`.
 ///
 /// ```
 /// # #[path = "../tests/all/support/mod.rs"] mod registers;
 /// # use registers::Clients;
-/// use driftless_sim::{Plan, World};
+/// use driftless_sim::{Scenario, World};
 ///
 /// let mut log = Vec::new();
-/// let world = World::new(Plan::draw(7), Clients::default());
+/// let world = World::of_scenario(Scenario::draw(7), Clients::default());
 /// let outcome = world.narrated(Box::new(|line| log.push(line.to_owned()))).run();
 /// assert_eq!(outcome.failure, None);
 /// assert!(log.iter().any(|line| line.contains("LEADS")));
 ///
 /// // A seed always gives the same run.
-/// assert_eq!(World::new(Plan::draw(7), Clients::default()).run().trace, outcome.trace);
+/// assert_eq!(World::of_scenario(Scenario::draw(7), Clients::default()).run().trace, outcome.trace);
 /// ```
 pub struct World<'a, M: StateMachine, W: Workload<M>> {
     scenario: Scenario,
     source: WorkloadSource<'a, W>,
     remote_app_of: Option<RemoteAppOf<'a, W>>,
-    distance: Option<Distance>,
     narrator: Option<Narrator<'a>>,
     observer: Option<&'a mut dyn Observer>,
     spoil: Option<Spoil<'a>>,
@@ -65,11 +62,6 @@ impl<W> WorkloadSource<'_, W> {
 }
 
 impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
-    /// A simulation of `plan`.
-    pub fn new(plan: Plan, workload: W) -> Self {
-        Self::of_scenario(plan.into(), workload)
-    }
-
     /// A simulation of `scenario`.
     pub fn of_scenario(scenario: Scenario, workload: W) -> Self {
         assert!(scenario.host_settings.is_none(), "hosts need a workload for each group");
@@ -87,20 +79,12 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             scenario,
             source,
             remote_app_of: None,
-            distance: None,
             narrator: None,
             observer: None,
             spoil: None,
             violated: Violated::default(),
             machine: PhantomData,
         }
-    }
-
-    /// Replaces the distance that the seed has drawn.
-    #[must_use]
-    pub fn at_distance(mut self, distance: Distance) -> Self {
-        self.distance = Some(distance);
-        self
     }
 
     /// Passes the event log to `narrator`, line by line.
@@ -154,7 +138,6 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
         simulation::run(Setup {
             scenario: self.scenario,
             workloads: Workloads::new(Box::new(create)),
-            distance: self.distance,
             narrator: self.narrator,
             observer: self.observer.map(|observer| observer as _),
             spoil: self.spoil,

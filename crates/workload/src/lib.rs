@@ -56,7 +56,7 @@ pub struct StoreRun<'a> {
 
 /// Simulates members of the store.
 pub fn run_store(scenario: Scenario, run: StoreRun<'_>) -> Outcome {
-    let workload = KvWorkload::new(&scenario.plan, run.lease_events, run.ignores_drift);
+    let workload = KvWorkload::new(&scenario, run.lease_events, run.ignores_drift);
     let mut world = World::of_scenario(scenario, workload);
     if let Some(observer) = run.observer {
         world = world.observed(observer);

@@ -1,6 +1,5 @@
 //! Tries new seeds with all three kinds of campaign, and sorts the failures by their kinds.
 
-use driftless_sim::internal::failure_kind;
 use driftless_sim::{Failure, Property, Scenario};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -80,7 +79,7 @@ impl Findings {
     fn add(&mut self, seed: u64, failure: Option<Failure>) {
         *self.runs.entry(Subject::of(seed)).or_default() += 1;
         if let Some(failure) = failure {
-            self.failures.entry(failure_kind(&failure)).or_default().insert(seed, failure);
+            self.failures.entry(failure.kind()).or_default().insert(seed, failure);
         }
     }
 
@@ -125,15 +124,16 @@ impl fmt::Display for Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use driftless_sim::Stall;
 
     const MOVE: &str = "A move does not end";
 
-    fn findings(failures: &[(Property, &str)]) -> Findings {
+    fn findings(failures: &[(Property, Option<Stall>)]) -> Findings {
         let mut findings = Findings::default();
-        for (seed, &(property, detail)) in (2..).zip(failures) {
+        for (seed, &(property, stall)) in (2..).zip(failures) {
             findings.add(
                 seed,
-                Some(Failure { property, at_us: 0, detail: format!("{detail}: group {seed}") }),
+                Some(Failure { property, stall, at_us: 0, detail: format!("group {seed}") }),
             );
         }
         findings
@@ -144,9 +144,9 @@ mod tests {
         let other = "A re-admission does not end";
         let unsafe_kind = "ElectionSafety is violated";
         let found = findings(&[
-            (Property::Liveness, MOVE),
-            (Property::Liveness, other),
-            (Property::ElectionSafety, MOVE),
+            (Property::Liveness, Some(Stall::Move)),
+            (Property::Liveness, Some(Stall::Readmission)),
+            (Property::ElectionSafety, None),
         ]);
         let manual =
             format!("| {other} |{OPEN_HEADING}| {MOVE} |\n| {unsafe_kind} |\n## Next\n| {other} |");
@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn failures_of_one_kind_stand_together_with_their_commands() {
-        let text = findings(&[(Property::Liveness, MOVE); 2]).to_string();
+        let text = findings(&[(Property::Liveness, Some(Stall::Move)); 2]).to_string();
         let expected = format!(
             "{MOVE} (2):\n  driftless sim --hosts --seed 2\n  cargo xtask seeds --typed 3\n"
         );

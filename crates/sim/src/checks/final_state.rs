@@ -72,7 +72,7 @@ fn same_state(system: &mut System<'_>, group: GroupId) -> Result<(), Breach> {
             system.clients.workloads().of(group).examine(&system.cluster.reader(replica))
         {
             let id = replica.process.member;
-            return Err(Breach(Property::Machine, format!("member {id}: {why}")));
+            return Err(Breach::new(Property::Machine, format!("member {id}: {why}")));
         }
     }
     check_states(&system.cluster, &states)?;
@@ -90,7 +90,7 @@ fn check_states(cluster: &Cluster<'_>, states: &[(NodeId, u64)]) -> Result<(), B
         return Ok(());
     }
     let states = list(states.iter().map(|(id, state)| format!("member {id} has {state:x}")));
-    Err(Breach(Property::SameState, format!("members end in different states: {states}")))
+    Err(Breach::new(Property::SameState, format!("members end in different states: {states}")))
 }
 
 pub(super) fn has_majority(cluster: &Cluster<'_>, states: &[(NodeId, u64)]) -> bool {

@@ -1,12 +1,12 @@
 //! Decides whether the groups of hosts have recovered from all faults.
 
-use crate::checks::{Condition, NEW_GROUPS, require};
+use crate::checks::{Condition, NEW_GROUPS};
 use crate::cluster::Cluster;
 use crate::describe::{describe_node, list};
 use crate::engine::clock::WorldTime;
 use crate::operator::Operator;
-use crate::plan::Plan;
-use crate::property::{Breach, ensure};
+use crate::property::Breach;
+use crate::scenario::Scenario;
 use crate::stall::Stall;
 use crate::system::System;
 use driftless_host::{GroupRecord, host_of};
@@ -25,14 +25,13 @@ pub(super) fn hosted_groups_converged(cluster: &Cluster<'_>, operator: &Operator
     }
     for (process, host) in cluster.hosts() {
         let id = process.member;
-        require(
-            host.core.is_serving() && cluster.committed.is_voter(id),
-            Stall::Placement,
-            || format!("host {id} does not serve or vote."),
-        )?;
+        Stall::Placement
+            .unless(host.core.is_serving() && cluster.committed.is_voter(id), || {
+                format!("host {id} does not serve or vote.")
+            })?;
         let placed =
             records.iter().filter(|(_, record)| record.on(id).is_some()).map(|(group, _)| group);
-        require(placed.clone().eq(host.members.keys()), Stall::Placement, || {
+        Stall::Placement.unless(placed.clone().eq(host.members.keys()), || {
             let running = list(host.members.keys().map(|group| group.0));
             format!(
                 "host {id} runs the groups {running} instead of {}.",
@@ -42,7 +41,7 @@ pub(super) fn hosted_groups_converged(cluster: &Cluster<'_>, operator: &Operator
     }
     for (&group, record) in &records {
         group_converged(cluster, group, record, operator.groups.target_of(group))
-            .map_err(|why| why + &describe_group(cluster, group))?;
+            .map_err(|why| why.followed_by(describe_group(cluster, group)))?;
     }
     Ok(())
 }
@@ -54,13 +53,13 @@ fn group_converged(
     target: Option<&BTreeSet<NodeId>>,
 ) -> Condition {
     let GroupId(number) = group;
-    require(record.moving.is_none(), Stall::Move, || format!("group {number} still moves."))?;
+    Stall::Move.unless(record.moving.is_none(), || format!("group {number} still moves."))?;
     let leader = cluster.leader_of(group);
     let leader = leader
         .ok_or_else(|| Stall::Agreement.because(format!("group {number} has no leader.")))?
         .raft();
     let membership = leader.membership();
-    require(membership.returning.is_empty(), Stall::Readmission, || {
+    Stall::Readmission.unless(membership.returning.is_empty(), || {
         format!("group {number} has not promoted a member again.")
     })?;
     for id in membership.iter() {
@@ -72,12 +71,12 @@ fn group_converged(
         let node =
             cluster.replicas(group).map(|(_, node)| node).find(|node| node.raft().id() == id);
         let is_current = node.is_some_and(|node| node.applied_position() == leader.last());
-        require(is_current, Stall::Agreement, || format!("group {number} waits for member {id}."))?;
+        Stall::Agreement.unless(is_current, || format!("group {number} waits for member {id}."))?;
     }
     // A move without an answer may have had no effect.
     let hosts: BTreeSet<NodeId> = membership.voters.iter().copied().map(host_of).collect();
     let is_unmoved = record.initial_members.iter().eq(&hosts);
-    require(is_unmoved || target.is_none_or(|target| *target == hosts), Stall::Move, || {
+    Stall::Move.unless(is_unmoved || target.is_none_or(|target| *target == hosts), || {
         format!("group {number} is not on the hosts {}.", list(target.into_iter().flatten()))
     })
 }
@@ -88,30 +87,26 @@ pub(super) fn check_new_groups(
     created_at: WorldTime,
 ) -> Result<Condition, Breach> {
     let cluster = &system.cluster;
-    let mut started = require(system.operator.is_idle(), Stall::NewGroup, || {
-        "its creation has no answer.".into()
-    });
+    let mut started =
+        Stall::NewGroup.unless(system.operator.is_idle(), || "its creation has no answer.".into());
     for (group, record) in cluster.group_records().into_iter().rev().take(NEW_GROUPS) {
         let size = record.placed.len();
         let ready = cluster
             .replicas(group)
             .filter(|(_, node)| node.reached().len() + 1 >= size && node.raft().leader().is_some());
-        started = started.and(require(ready.count() == size, Stall::NewGroup, || {
+        started = started.and(Stall::NewGroup.unless(ready.count() == size, || {
             format!("group {} is not ready.{}", group.0, describe_group(cluster, group))
         }));
     }
     // With a low limit, a new group can wait behind others.
-    let may_wait = cluster.host_settings.is_some_and(|settings| settings.waking_max <= 8);
-    let is_late = cluster.now - created_at > START_TIMEOUTS * longest_timeout_us(&cluster.plan);
-    if let Err(why) = &started {
-        ensure!(may_wait || !is_late, Liveness, "{why}");
-    }
-    Ok(started)
+    let may_wait = cluster.scenario.host_settings.is_some_and(|settings| settings.waking_max <= 8);
+    let is_late = cluster.now - created_at > START_TIMEOUTS * longest_timeout_us(&cluster.scenario);
+    if is_late && !may_wait { started.map(Ok) } else { Ok(started) }
 }
 
-/// With leases, some processes are started with twice the election timeout of the plan.
-pub(super) fn longest_timeout_us(plan: &Plan) -> u64 {
-    plan.election_timeout_us * if plan.lease_drift_ppm.is_some() { 2 } else { 1 }
+/// With leases, some processes are started with twice the election timeout of the scenario.
+pub(super) fn longest_timeout_us(scenario: &Scenario) -> u64 {
+    scenario.election_timeout_us * if scenario.lease_drift_ppm.is_some() { 2 } else { 1 }
 }
 
 /// The state of each member of a group, for a failure report.

@@ -1,12 +1,12 @@
 //! The last phase of hosts. Groups without clients must cost nothing, and still survive the loss of a host.
 
 use crate::checks::hosted_groups::{describe_group, longest_timeout_us};
-use crate::checks::{Condition, converged, require};
+use crate::checks::{Condition, converged};
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::Phase;
-use crate::property::{Breach, ensure};
-use crate::report::HostSituation;
+use crate::property::Breach;
+use crate::situation::Situation;
 use crate::stall::Stall;
 use crate::system::System;
 use driftless_host::{Slot, host_of};
@@ -44,10 +44,9 @@ impl IdleStage {
     pub(super) fn advance(&mut self, system: &mut System<'_>) -> Result<Condition, Breach> {
         let condition = self.condition(system);
         let cluster = &mut system.cluster;
-        if let Err(why) = &condition {
+        if let Err(why) = condition {
             let is_late = matches!(*self, Self::FailingOver(since) if cluster.now - since > failover_us(cluster));
-            ensure!(!is_late, Liveness, "{why}");
-            return Ok(condition);
+            return if is_late { Err(why) } else { Ok(Err(why)) };
         }
         cluster.log(|| format!("the stage {self:?} has ended"));
         match self {
@@ -66,19 +65,19 @@ impl IdleStage {
             }
             Self::Quiescing | Self::Returning(_) => cluster.phase = Phase::Ended,
         }
-        Ok(condition)
+        Ok(Ok(()))
     }
 
     fn condition(self, system: &mut System<'_>) -> Condition {
         match self {
             Self::Quiescing => {
                 quiesced(&system.cluster, 0)?;
-                require(system.clients.stream_count() == 0, Stall::Resources, || {
+                Stall::Resources.unless(system.clients.stream_count() == 0, || {
                     "idle clients keep their streams.".into()
                 })?;
                 converged(system)?;
                 let health = system.cluster.survey().health(ISOLATED);
-                require(health.is_whole(), Stall::Verdict, || health.to_string())?;
+                Stall::Verdict.unless(health.is_whole(), || health.to_string())?;
                 resources_freed(&system.cluster)
             }
             Self::FailingOver(_) => failed_over(&system.cluster),
@@ -94,7 +93,7 @@ impl IdleStage {
 
 /// Whether no member has worked for a while, which began at `since` at the earliest.
 fn quiesced(cluster: &Cluster<'_>, since: WorldTime) -> Condition {
-    let from = cluster.now.saturating_sub(QUIET_TIMEOUTS * cluster.plan.election_timeout_us);
+    let from = cluster.now.saturating_sub(QUIET_TIMEOUTS * cluster.scenario.election_timeout_us);
     match cluster.hosted.working_since(from) {
         Some(group) => Err(Stall::Quiescence.because(format!(
             "group {} still works.{}",
@@ -102,7 +101,7 @@ fn quiesced(cluster: &Cluster<'_>, since: WorldTime) -> Condition {
             describe_group(cluster, group)
         ))),
         None => {
-            require(from >= since, Stall::Run, || "the host has only just left or returned.".into())
+            Stall::Run.unless(from >= since, || "the host has only just left or returned.".into())
         }
     }
 }
@@ -114,7 +113,7 @@ fn resources_freed(cluster: &Cluster<'_>) -> Condition {
     for (process, host) in cluster.hosts() {
         let id = process.member;
         let memory = host.core.memory();
-        require(memory == Memory::default(), Stall::Resources, || {
+        Stall::Resources.unless(memory == Memory::default(), || {
             format!(
                 "host {id} keeps {} bytes of entries in memory.",
                 memory.pending + memory.cached
@@ -123,18 +122,16 @@ fn resources_freed(cluster: &Cluster<'_>) -> Condition {
         let members = host.members.len() as u64 + 1;
         // A member that could take no snapshot keeps its entries instead.
         let state_bytes = (members * (6 << 10)).max(host.log.rewritten_bytes());
-        let bytes_max = 5 * cluster.plan.segment_bytes + (32 << 10) + 2 * state_bytes;
+        let bytes_max = 5 * cluster.scenario.segment_bytes + (32 << 10) + 2 * state_bytes;
         let bytes = host.log.used_bytes();
-        require(bytes <= bytes_max, Stall::Resources, || {
-            format!("the log of host {id} has {bytes} bytes.")
-        })?;
+        Stall::Resources
+            .unless(bytes <= bytes_max, || format!("the log of host {id} has {bytes} bytes."))?;
         for name in cluster.members[&id].disk.memory.names() {
             let is_orphan = slot_of_snapshot(&name).is_some_and(|slot| {
                 host.core.group_in(slot).is_none() && !set_aside.contains(&slot)
             });
-            require(!is_orphan, Stall::Resources, || {
-                format!("host {id} keeps {name} of an erased member.")
-            })?;
+            Stall::Resources
+                .unless(!is_orphan, || format!("host {id} keeps {name} of an erased member."))?;
         }
     }
     Ok(())
@@ -147,11 +144,11 @@ fn slot_of_snapshot(file_name: &str) -> Option<Slot> {
 
 /// The time in which all groups must elect leaders. A host wakes only a limited number of them at once.
 fn failover_us(cluster: &Cluster<'_>) -> u64 {
-    let waking_max = cluster.host_settings.map_or(1, |settings| settings.waking_max);
+    let waking_max = cluster.scenario.host_settings.map_or(1, |settings| settings.waking_max);
     let waves = (cluster.workload_groups().len() / waking_max) as u64;
-    let is_distant = cluster.plan.latency_us > cluster.plan.election_timeout_us / 50;
+    let is_distant = cluster.scenario.latency_us > cluster.scenario.election_timeout_us / 50;
     let split_votes = if is_distant { SPLIT_VOTE_TIMEOUTS } else { 0 };
-    (FAILOVER_TIMEOUTS + split_votes + waves) * longest_timeout_us(&cluster.plan)
+    (FAILOVER_TIMEOUTS + split_votes + waves) * longest_timeout_us(&cluster.scenario)
 }
 
 fn failed_over(cluster: &Cluster<'_>) -> Condition {
@@ -162,7 +159,7 @@ fn failed_over(cluster: &Cluster<'_>) -> Condition {
         let is_connected = |id| connected.iter().any(|raft| raft.id() == id);
         let has_quorum = connected.iter().any(|raft| raft.membership().is_quorum(is_connected));
         let has_leader = connected.iter().any(|raft| raft.role() == Role::Leader);
-        require(has_leader || !has_quorum, Stall::Failover, || {
+        Stall::Failover.unless(has_leader || !has_quorum, || {
             format!(
                 "host {ISOLATED} is cut off from group {}.{}",
                 group.0,
@@ -189,10 +186,10 @@ fn leaders_spread(cluster: &mut Cluster<'_>) -> Condition {
         }
     }
     if groups >= SPREAD_GROUPS_MIN {
-        require(9 * led >= groups, Stall::Balance, || {
+        Stall::Balance.unless(9 * led >= groups, || {
             format!("host {ISOLATED} leads {led} of {groups} groups.")
         })?;
-        cluster.count_on_hosts(HostSituation::LeadersSpread);
+        cluster.count(Situation::LeadersSpread);
     }
     Ok(())
 }

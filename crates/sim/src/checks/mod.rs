@@ -18,8 +18,8 @@ use crate::engine::event::{Phase, SimEvent};
 use crate::observer::EventKind;
 use crate::operator::group_recovery::GroupRecovery;
 use crate::operator::procedures::Procedure;
-use crate::property::{Breach, ensure};
-use crate::report::Situation;
+use crate::property::Breach;
+use crate::situation::Situation;
 use crate::stall::Stall;
 use crate::system::System;
 use driftless_node::raft::{GroupId, NodeId};
@@ -34,8 +34,8 @@ const FINAL_GROUPS_MAX: usize = 16;
 /// The number of groups that are created after all faults.
 const NEW_GROUPS: usize = 2;
 
-/// Whether a condition holds. If not, the text names a [`Stall`], and says what the run waits for.
-pub(crate) type Condition = Result<(), String>;
+/// Whether a condition holds. If not, the error says what the run waits for. It fails the run only after a deadline.
+pub(crate) type Condition = Result<(), Breach>;
 
 /// Leads a run through its last phases.
 #[derive(Default)]
@@ -69,15 +69,17 @@ impl FinalChecks {
             return Ok(());
         }
         let recovering_us = system.cluster.now - system.cluster.faults_ended_at;
-        ensure!(
-            recovering_us.min(system.cluster.now - self.disturbed_at)
-                < system.cluster.plan.settle_us,
-            Liveness,
-            "{}\n  The last fault ended {} s ago.{}",
-            condition.err().unwrap_or_else(|| Stall::Run.because("its last checks take too long.")),
-            recovering_us / 1_000_000,
-            describe_members(system)
-        );
+        let waited_us = recovering_us.min(system.cluster.now - self.disturbed_at);
+        if waited_us >= system.cluster.scenario.settle_us {
+            let why = condition
+                .err()
+                .unwrap_or_else(|| Stall::Run.because("its last checks take too long."));
+            let seconds = recovering_us / 1_000_000;
+            let members = describe_members(system);
+            return Err(
+                why.followed_by(format!("\n  The last fault ended {seconds} s ago.{members}"))
+            );
+        }
         system.cluster.after(CONVERGENCE_CHECK_US, SimEvent::CheckConvergence);
         Ok(())
     }
@@ -100,16 +102,14 @@ impl FinalChecks {
     fn advance(&mut self, system: &mut System<'_>) -> Condition {
         self.recovery
             .take_if(|recovery| recovery.advance(&mut system.cluster, &mut system.operator));
-        require(self.recovery.is_none(), Stall::Recovery, || {
-            "its survivor does not continue.".into()
-        })?;
+        Stall::Recovery
+            .unless(self.recovery.is_none(), || "its survivor does not continue.".into())?;
         converged(system)?;
         let System { cluster, clients, operator } = system;
         match cluster.phase {
             Phase::Converging if cluster.has_hosts() && self.procedure.is_none() => {
-                require(operator.backups.finish(cluster), Stall::Backup, || {
-                    "it does not end.".into()
-                })?;
+                Stall::Backup
+                    .unless(operator.backups.finish(cluster), || "it does not end.".into())?;
                 self.disturbed_at = cluster.now;
                 self.procedure = Some(Procedure::draw(cluster, operator));
             }
@@ -163,14 +163,9 @@ impl FinalChecks {
 /// Whether all groups have recovered, and no request is open.
 fn converged(system: &mut System<'_>) -> Condition {
     let agree = has_converged(system) && has_settled_comparisons(system);
-    require(agree, agreement_stall(&system.cluster), || {
-        "their logs or leaders differ, or requests are open.".into()
-    })?;
+    agreement_stall(&system.cluster)
+        .unless(agree, || "their logs or leaders differ, or requests are open.".into())?;
     hosted_groups_converged(&system.cluster, &system.operator)
-}
-
-pub(crate) fn require(holds: bool, otherwise: Stall, why: impl FnOnce() -> String) -> Condition {
-    if holds { Ok(()) } else { Err(otherwise.because(why())) }
 }
 
 /// Stops the clients, and begins to check whether the members agree.

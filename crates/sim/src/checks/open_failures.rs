@@ -3,7 +3,7 @@
 
 use crate::checks::service::works;
 use crate::cluster::Cluster;
-use crate::plan::outage::MemberFault;
+use crate::scenario::outage::MemberFault;
 use crate::stall::Stall;
 use driftless_host::host_of;
 use driftless_node::raft::{GroupId, NodeId, Position, Raft};
@@ -16,16 +16,16 @@ const BACKLOG_MIN: u64 = 50;
 
 /// The kind of the failure if `group` does not serve.
 pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
-    let Cluster { plan, lasting, .. } = cluster;
+    let Cluster { scenario, lasting, .. } = cluster;
     let logs = || cluster.replicas(group).map(|(it, node)| (it.process.member, node.raft().last()));
     let working = || logs().filter(|(id, _)| works(cluster, *id));
     let has_slow_disk = |id| has_slow_disk(cluster, id);
     let is_distant_winner = |(id, last): (NodeId, Position)| {
-        2 * lasting.link_us(id) > plan.election_timeout_us
+        2 * lasting.link_us(id) > scenario.election_timeout_us
             && working().all(|(id, it)| it.term < last.term && has_slow_disk(id))
     };
     let has_loss_with_many_groups = lasting.loss_percent.is_some()
-        && cluster.host_settings.is_some_and(|hosts| hosts.groups >= 100);
+        && cluster.scenario.host_settings.is_some_and(|hosts| hosts.groups >= 100);
     let is_slow_pair = working().count() == 2 && working().all(|(id, _)| has_slow_disk(id));
     let mut working_replicas =
         cluster.replicas(group).filter(|(it, _)| works(cluster, it.process.member));
@@ -48,7 +48,7 @@ pub(crate) fn service_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
 
 /// The kind of the failure if the members do not agree after the faults.
 pub(crate) fn agreement_stall(cluster: &Cluster<'_>) -> Stall {
-    let is_distant = cluster.has_hosts() && cluster.distance.latency_spread_us > 0;
+    let is_distant = cluster.has_hosts() && cluster.scenario.latency_spread_us > 0;
     let is_at_rest = |raft: &Raft| raft.commit_index() == raft.last().index;
     let metadata = cluster.leader_of(cluster.main_group());
     let is_metadata_at_rest = metadata.is_some_and(|node| is_at_rest(node.raft()));
@@ -61,7 +61,7 @@ pub(crate) fn agreement_stall(cluster: &Cluster<'_>) -> Stall {
 }
 
 fn has_tiny_window(cluster: &Cluster<'_>) -> bool {
-    cluster.plan.inflight_messages_max == 1 && cluster.plan.message_bytes_max <= 100
+    cluster.scenario.inflight_messages_max == 1 && cluster.scenario.message_bytes_max <= 100
 }
 
 /// The kind of the failure if the leader of `group` changes too often.
@@ -81,7 +81,7 @@ pub(crate) fn leaders_stall(cluster: &Cluster<'_>, group: GroupId) -> Stall {
 
 /// Whether a sync of `id` can take longer than an election timeout.
 pub(crate) fn has_slow_disk(cluster: &Cluster<'_>, id: NodeId) -> bool {
-    cluster.lasting.disk_us.get(&id).is_some_and(|us| *us > cluster.plan.election_timeout_us)
+    cluster.lasting.disk_us.get(&id).is_some_and(|us| *us > cluster.scenario.election_timeout_us)
 }
 
 /// The kind of the failure if the healthy voters of `group` serve, but a typed client gets no answer.

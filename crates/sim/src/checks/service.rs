@@ -1,8 +1,8 @@
 //! Decides what a cluster owes its clients while faults last. `docs/contributors/simulation.md` gives the reason for
 //! each situation in which it owes nothing.
 
+use crate::checks::Condition;
 use crate::checks::hosted_groups::longest_timeout_us;
-use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::engine::network::Replica;
@@ -18,13 +18,14 @@ const FIXED_US: u64 = 15_000_000;
 
 /// The time of one round: an election timeout, a sync, a batch and a round trip.
 pub(crate) fn round_us(cluster: &Cluster<'_>) -> u64 {
-    longest_timeout_us(&cluster.plan) + cluster.lasting.delays_us()
+    longest_timeout_us(&cluster.scenario) + cluster.lasting.delays_us()
 }
 
 /// The time in which a group that can serve must answer.
 pub(crate) fn bound_us(cluster: &Cluster<'_>) -> u64 {
     // A host wakes only a limited number of groups at once.
-    let waves = cluster.host_settings.map_or(0, |hosts| hosts.groups / hosts.waking_max as u64);
+    let waves =
+        cluster.scenario.host_settings.map_or(0, |hosts| hosts.groups / hosts.waking_max as u64);
     FIXED_US + (ROUNDS_MAX + 4 * waves) * round_us(cluster)
 }
 
@@ -107,7 +108,7 @@ pub(crate) fn hosts_run_their_members(cluster: &Cluster<'_>) -> Condition {
                 Ok(record) => record.removed.iter().any(|member| host_of(*member) == id),
                 Err(_) => cluster.doomed_groups.contains(&group),
             });
-            require(is_gone || host.core.node(group).is_some(), Stall::Placement, || {
+            Stall::Placement.unless(is_gone || host.core.node(group).is_some(), || {
                 format!("host {id} has not started its member of group {}.", group.0)
             })?;
         }

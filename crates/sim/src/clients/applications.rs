@@ -55,7 +55,7 @@ impl Applications {
         };
         workload
             .run_application(input)
-            .map_err(|why| Breach(Property::Machine, format!("member {id}: {why}")))
+            .map_err(|why| Breach::new(Property::Machine, format!("member {id}: {why}")))
     }
 
     /// Records a request of the application, and returns it as a request to the node.
@@ -69,7 +69,7 @@ impl Applications {
         let deadline = cluster.members[&replica.process.member]
             .clock
             .at(cluster.now)
-            .after(cluster.plan.patience_us);
+            .after(cluster.scenario.patience_us);
         let token = cluster.new_token();
         let request = match ask {
             Ask::Command(command) => {

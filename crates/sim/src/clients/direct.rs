@@ -9,10 +9,10 @@ use crate::engine::network::{Process, Replica};
 use crate::erased::{AnyHistory, AnyWorkload, InputId, OutputId};
 use crate::history::{History, OperationId};
 use crate::observer::Observation;
-use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};
 use crate::random::Random;
-use crate::report::Situation;
+use crate::scenario::Sabotage;
+use crate::situation::Situation;
 use crate::stall::Stall;
 use crate::workload::{Ask, Request};
 use driftless_node::raft::{GroupId, Index, NodeId, Role};
@@ -112,7 +112,7 @@ impl DirectClients {
     /// Schedules the first request of each client.
     pub(super) fn schedule_first_requests(&mut self, cluster: &mut Cluster<'_>) {
         for client in 0..self.all.len() {
-            let at = self.random.below(cluster.plan.election_timeout_us * 3);
+            let at = self.random.below(cluster.scenario.election_timeout_us * 3);
             cluster.after(at, SimEvent::Client(self.group, ClientEvent::NextClientRequest(client)));
         }
     }
@@ -160,7 +160,7 @@ impl DirectClients {
         let number = self.number_of(sender, receiver);
         let patience_us = match sender {
             Sender::Probe { timeout_us } => timeout_us,
-            Sender::Client(_) | Sender::Final => cluster.plan.patience_us,
+            Sender::Client(_) | Sender::Final => cluster.scenario.patience_us,
         };
         cluster.log_about(receiver, |name| {
             format!("client {number} sends to {name}: {}", workload.describe_input(input))
@@ -228,11 +228,11 @@ impl DirectClients {
     ) -> Result<bool, Breach> {
         let token = request.token();
         let Some(pending) = self.pending.get(&token) else { return Ok(false) };
-        if cluster.plan.sabotage == Some(Sabotage::ReadWithoutBarrier) && pending.is_read {
+        if cluster.scenario.sabotage == Some(Sabotage::ReadWithoutBarrier) && pending.is_read {
             self.on_answer(cluster, workload, pending.receiver, token, Answer::ReadReady)?;
             return Ok(false);
         }
-        if pending.is_read && cluster.plan.lease_drift_ppm.is_some() {
+        if pending.is_read && cluster.scenario.lease_drift_ppm.is_some() {
             let member = &cluster.members[&pending.receiver.process.member];
             let raft = cluster.node(pending.receiver).map(Node::raft);
             let leads = raft.filter(|raft| raft.role() == Role::Leader);
@@ -295,7 +295,7 @@ impl DirectClients {
             }
             Answer::ReadReady => {
                 if let Some(status) = &status
-                    && cluster.plan.sabotage != Some(Sabotage::ReadWithoutBarrier)
+                    && cluster.scenario.sabotage != Some(Sabotage::ReadWithoutBarrier)
                 {
                     let fresh =
                         check_read_freshness(process, status.applied_index, pending.committed);
@@ -396,7 +396,7 @@ impl DirectClients {
             ClientOutcome::Output(output) => {
                 self.history.respond(operation, output, cluster.now * 1_000);
                 if matches!(sender, Sender::Probe { .. }) {
-                    cluster.report.served_probes += 1;
+                    cluster.count(Situation::ProbeServed);
                     self.served_probes.insert((receiver, is_read), sent_at);
                 }
             }

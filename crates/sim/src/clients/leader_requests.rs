@@ -1,5 +1,5 @@
 //! Requests of the members' applications to the application on the leader, in plans with
-//! [`Plan::asks_leader`](crate::Plan::asks_leader). The application on the leader returns each
+//! [`Scenario::asks_leader`](crate::Scenario::asks_leader). The application on the leader returns each
 //! request as its reply.
 
 use crate::cluster::Cluster;
@@ -11,7 +11,7 @@ use crate::engine::event::{ClientEvent, Input, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, ensure};
 use crate::random::Random;
-use crate::report::Situation;
+use crate::situation::Situation;
 use bytes::Bytes;
 use driftless_node::{Answer, ClientRequest, ReplyTo, RequestToken};
 use std::collections::BTreeMap;
@@ -48,7 +48,7 @@ impl LeaderRequests {
             return;
         }
         let random = &mut self.random;
-        let pause_us = random.between(1, 2 * cluster.plan.think_us_max);
+        let pause_us = random.between(1, 2 * cluster.scenario.think_us_max);
         let running: Vec<Replica> =
             cluster.replicas(self.group).map(|(replica, _)| replica).collect();
         let receiver = random.pick(&running).copied();
@@ -58,11 +58,11 @@ impl LeaderRequests {
         let sent = SentRequest { receiver, sent_at: cluster.now, is_answered: false };
         self.sent.insert(token, sent);
         let clock = cluster.members[&receiver.process.member].clock;
-        let deadline = clock.at(cluster.now).after(cluster.plan.patience_us);
+        let deadline = clock.at(cluster.now).after(cluster.scenario.patience_us);
         let request = ClientRequest::AskLeader { token, request: payload(token), deadline };
         cluster.after(0, SimEvent::request(receiver, request));
         // A paused member answers late.
-        let timeout_us = cluster.plan.patience_us * 3 + 1_000_000;
+        let timeout_us = cluster.scenario.patience_us * 3 + 1_000_000;
         cluster.after(
             timeout_us,
             SimEvent::Client(self.group, ClientEvent::LeaderRequestTimeout(token)),

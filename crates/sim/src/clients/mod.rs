@@ -21,16 +21,16 @@ use crate::engine::clock::WorldTime;
 use crate::engine::event::{ClientEvent, PortEvent, RemoteEvent, SimEvent, SocketEvent};
 use crate::engine::network::{End, Process, Replica};
 use crate::erased::Workloads;
-use crate::plan::Plan;
 use crate::property::{Breach, Check};
 use crate::random::Random;
+use crate::scenario::Scenario;
 use crate::workload::Ask;
 use bytes::Bytes;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_node::{Answer, ClientRequest, ReplyTo, RequestToken};
 use std::collections::BTreeMap;
 
-/// Only this many hosted groups have the clients of the plan. The others have one client with long pauses.
+/// Only this many hosted groups have the clients of the scenario. The others have one client with long pauses.
 const BUSY_GROUPS: usize = 3;
 
 /// The workloads, and all clients that run them.
@@ -51,8 +51,8 @@ struct GroupClients<'a> {
 }
 
 impl<'a> Clients<'a> {
-    pub(crate) fn new(plan: &Plan, workloads: Workloads<'a>, random: Random) -> Self {
-        Self { workloads, groups: BTreeMap::new(), streams: Streams::new(plan), random }
+    pub(crate) fn new(scenario: &Scenario, workloads: Workloads<'a>, random: Random) -> Self {
+        Self { workloads, groups: BTreeMap::new(), streams: Streams::new(scenario), random }
     }
 
     pub(crate) fn workloads(&mut self) -> &mut Workloads<'a> {
@@ -94,18 +94,18 @@ impl<'a> Clients<'a> {
         let busy =
             self.groups.iter().filter(|(id, clients)| clients.is_busy && cluster.has_load(**id));
         let is_busy = busy.count() < BUSY_GROUPS && cluster.has_load(group);
-        let plan = &cluster.plan;
+        let scenario = &cluster.scenario;
         let load = if is_busy {
-            Load { clients: plan.clients, think_us_max: plan.think_us_max }
+            Load { clients: scenario.clients, think_us_max: scenario.think_us_max }
         } else {
-            Load { clients: 1, think_us_max: plan.active_us }
+            Load { clients: 1, think_us_max: scenario.active_us }
         };
         // Each hosted group needs random sequences of its own.
-        let seed = if cluster.has_hosts() { self.random.draw() } else { plan.seed };
+        let seed = if cluster.has_hosts() { self.random.draw() } else { scenario.seed };
         let random = if cluster.has_hosts() { self.random.split() } else { self.random.clone() };
         let mut clients = GroupClients {
             is_busy,
-            direct: DirectClients::new(group, plan.members, load, random),
+            direct: DirectClients::new(group, scenario.members, load, random),
             applications: Applications::default(),
             leader_requests: LeaderRequests::new(group, seed),
             remote: None,
@@ -120,7 +120,7 @@ impl<'a> Clients<'a> {
     pub(crate) fn begin(&mut self, cluster: &mut Cluster<'_>, group: GroupId) {
         let clients = self.group(group);
         clients.direct.schedule_first_requests(cluster);
-        if cluster.plan.asks_leader && clients.is_busy {
+        if cluster.scenario.asks_leader && clients.is_busy {
             cluster.after(0, SimEvent::Client(group, ClientEvent::AskLeader));
         }
     }

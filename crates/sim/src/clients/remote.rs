@@ -140,7 +140,7 @@ impl<'a> RemoteClients<'a> {
     ) -> Self {
         let mut random = Random::new(seed ^ 0x7265_6d6f_7465);
         let mut tight_or = |tight, usual| {
-            if random.chance(1, 4) && !cluster.has_default_options { tight } else { usual }
+            if random.chance(1, 4) && !cluster.scenario.has_default_options { tight } else { usual }
         };
         let limits = Limits {
             cluster: CLUSTER,
@@ -157,12 +157,12 @@ impl<'a> RemoteClients<'a> {
         }
         // The replies of a few commands then end a batch early. If each batch took seconds, a member would catch up
         // for hours.
-        let needs_large_batches = cluster.has_slow_outage || cluster.has_default_options;
+        let needs_large_batches = cluster.has_slow_outage || cluster.scenario.has_default_options;
         cluster.apply_bytes_max = (random.chance(1, 2) && !needs_large_batches).then_some(500);
         let are_sessions_too_short =
-            limits.session_timeout.as_secs() == 1 && cluster.distance.latency_spread_us > 0;
+            limits.session_timeout.as_secs() == 1 && cluster.scenario.latency_spread_us > 0;
         let are_sessions_too_few = limits.sessions_max == 4;
-        let ports = Ports::new(group, app, random, limits, cluster.has_default_options);
+        let ports = Ports::new(group, app, random, limits, cluster.scenario.has_default_options);
         Self {
             ports,
             clients,
@@ -300,7 +300,7 @@ impl RemoteClients<'_> {
             return Ok(());
         }
         client.last_call = None;
-        for done in client.caller.advance(now.after(cluster.plan.settle_us)) {
+        for done in client.caller.advance(now.after(cluster.scenario.settle_us)) {
             self.check(now, index, &done)?;
         }
         assert!(self.clients[index].calls.is_empty(), "a call has outlasted its deadline");
@@ -339,7 +339,7 @@ impl RemoteClients<'_> {
             return;
         }
         let (now, is_last) = (Time(cluster.now), cluster.phase >= Phase::Converging);
-        let think_us = 2 * cluster.plan.active_us / TURNS;
+        let think_us = 2 * cluster.scenario.active_us / TURNS;
         if cluster.phase == Phase::Outage {
             self.send_probe(cluster, streams, index);
             return cluster
@@ -360,7 +360,7 @@ impl RemoteClients<'_> {
         let client = &mut clients[index];
         if is_last && is_idle {
             // These calls must succeed. They wait behind the backlog of the faults, so they get the time of a recovery.
-            let timeout_us = cluster.plan.settle_us;
+            let timeout_us = cluster.scenario.settle_us;
             client.last_call = Some(client.submitted);
             client.submit(now, Wish::Query(Bytes::new()), timeout_us, *acknowledged);
             // A call that opens one session after another must end early enough for the logs to come to rest.
@@ -496,7 +496,7 @@ impl RemoteClients<'_> {
             return Ok(());
         }
         let Some((wish, acknowledged)) = client.calls.remove(&done.key) else {
-            return Err(Breach(
+            return Err(Breach::new(
                 Property::AnsweredOnce,
                 format!("a call ends again: {}", describe_call(done)),
             ));
@@ -528,7 +528,7 @@ impl RemoteClients<'_> {
                     .ports
                     .app
                     .judge(done)
-                    .map_err(|why| Breach(Property::Linearizable, why))?;
+                    .map_err(|why| Breach::new(Property::Linearizable, why))?;
                 self.acknowledged = self.acknowledged.max(step.unwrap_or(0));
             }
             (Wish::RequestId, Ok(value)) => self.ids.extend(reply_in::<RequestId>(value)),

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::cluster::host::start::COMPARE_EVERY_US;
-use crate::plan::impairment::ImpairmentKind;
+use crate::scenario::Fault;
 use driftless_node::raft::NodeId;
 
 /// In an outage, a slow state machine works for this time between two delays. If each batch were slow, timers alone
@@ -13,8 +13,8 @@ impl Cluster<'_> {
     /// The time that the disk takes for a batch.
     pub(crate) fn disk_us(&mut self, id: NodeId) -> u64 {
         let usual_us = match self.random.below(10) {
-            0..8 => self.plan.disk_us_max / 10,
-            _ => self.plan.disk_us_max,
+            0..8 => self.scenario.disk_us_max / 10,
+            _ => self.scenario.disk_us_max,
         };
         let slowness = self.members[&id].disk_slowness;
         let own_us = (20 + self.random.below(usual_us)) * slowness;
@@ -25,9 +25,11 @@ impl Cluster<'_> {
     /// The time that a state machine in the process of `id` takes for a batch.
     pub(super) fn apply_us(&mut self, id: NodeId) -> u64 {
         let mut blocked_us = 0;
-        for impairment in &self.impairments {
-            if impairment.kind == (ImpairmentKind::BlockedMachines { member: id.0 }) {
-                blocked_us = blocked_us.max(impairment.remaining_us(self.now));
+        for planned in &self.delays {
+            if let Fault::BlockedMachines { member, for_us } = planned.fault
+                && member == id.0
+            {
+                blocked_us = blocked_us.max(planned.remaining_us(for_us, self.now));
             }
         }
         if let Some(&delay_us) = self.lasting.machine_us.get(&id) {
@@ -50,12 +52,12 @@ impl Cluster<'_> {
     /// The additional time of a job that saves a snapshot.
     pub(super) fn slow_snapshot_us(&mut self) -> u64 {
         let mut total_us = 0;
-        for impairment in &self.impairments {
-            if let ImpairmentKind::SlowSnapshots { delay_us_max } = impairment.kind {
+        for planned in &self.delays {
+            if let Fault::SlowSnapshots { delay_us_max, for_us } = planned.fault {
                 // Members take turns only if a snapshot outlasts a heartbeat.
                 let delay_us =
-                    2 * self.plan.heartbeat_interval_us + self.random.below(delay_us_max);
-                total_us += delay_us.min(impairment.remaining_us(self.now));
+                    2 * self.scenario.heartbeat_interval_us + self.random.below(delay_us_max);
+                total_us += delay_us.min(planned.remaining_us(for_us, self.now));
             }
         }
         total_us
@@ -63,11 +65,12 @@ impl Cluster<'_> {
 
     fn slow_job_us(&mut self) -> u64 {
         let mut total_us = 0;
-        for impairment in &self.impairments {
-            if let ImpairmentKind::SlowJobs { one_in, delay_us_max } = impairment.kind
+        for planned in &self.delays {
+            if let Fault::SlowJobs { one_in, delay_us_max, for_us } = planned.fault
                 && self.random.chance(1, one_in)
             {
-                total_us += self.random.below(delay_us_max).min(impairment.remaining_us(self.now));
+                total_us +=
+                    self.random.below(delay_us_max).min(planned.remaining_us(for_us, self.now));
             }
         }
         total_us

@@ -9,10 +9,10 @@ use crate::engine::event_text::describe_message;
 use crate::engine::network::{
     Call, Connection, ConnectionId, End, PeerAddress, Process, parse_addresses,
 };
-use crate::plan::Sabotage;
-use crate::plan::distance::{LATENCY_US_MIN, RETRANSMISSION_US};
 use crate::property::{Breach, ensure};
-use crate::report::Situation;
+use crate::scenario::distance::{LATENCY_US_MIN, RETRANSMISSION_US};
+use crate::scenario::{Fault, Sabotage};
+use crate::situation::Situation;
 use bytes::{Bytes, BytesMut};
 use driftless_node::codec::PeerFrame;
 use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
@@ -22,11 +22,11 @@ use driftless_node::{Frame, LinkId};
 impl Cluster<'_> {
     /// The travel time of a frame between two members.
     fn travel_us(&mut self, [one, other]: [NodeId; 2]) -> u64 {
-        let jitter_us = self.random.below(self.plan.latency_jitter_us + 1);
+        let jitter_us = self.random.below(self.scenario.latency_jitter_us + 1);
         // Most frames are fast.
         let jitter_us = if self.random.chance(3, 4) { jitter_us / 8 } else { jitter_us };
         let lasting_us = self.lasting.link_us(one).max(self.lasting.link_us(other));
-        (self.distance.latency_us(&self.plan, one, other) + jitter_us) * self.network.slowness
+        (self.scenario.latency_between_us(one, other) + jitter_us) * self.network.slowness
             + lasting_us
     }
 
@@ -39,30 +39,36 @@ impl Cluster<'_> {
     fn stall_us(&mut self, id: ConnectionId, reader: End) -> u64 {
         let Some(connection) = self.network.get(id) else { return 0 };
         let [one, other] = connection.members();
-        let latency_us = self.distance.latency_us(&self.plan, one, other);
+        let latency_us = self.scenario.latency_between_us(one, other);
         let leaves_at = connection.towards[reader as usize].free_at().max(self.now);
         let (mut stall_us, mut timeout_us) = (0, 2 * latency_us + RETRANSMISSION_US);
         while self.is_packet_lost(leaves_at + stall_us) {
             stall_us += timeout_us;
             timeout_us *= 2;
         }
-        let situations = [
-            latency_us >= LATENCY_US_MIN,
-            leaves_at - self.now > self.plan.heartbeat_interval_us,
-            stall_us > 0,
-            stall_us > self.plan.election_timeout_us,
-        ];
-        for (count, occurs) in self.report.distant_counts.iter_mut().zip(situations) {
-            *count += u64::from(occurs);
+        for (situation, occurs) in [
+            (Situation::DistantFrame, latency_us >= LATENCY_US_MIN),
+            (Situation::NarrowLink, leaves_at - self.now > self.scenario.heartbeat_interval_us),
+            (Situation::PacketLost, stall_us > 0),
+            (Situation::LongStall, stall_us > self.scenario.election_timeout_us),
+        ] {
+            if occurs {
+                self.count(situation);
+            }
         }
         stall_us
     }
 
     fn is_packet_lost(&mut self, at: WorldTime) -> bool {
-        let losses = self.distance.losses.iter().filter(|loss| {
-            loss.at_us <= self.now && at < (loss.at_us + loss.for_us).min(self.plan.active_us)
-        });
-        let percent = losses.map(|loss| loss.percent).chain(self.lasting.loss_percent).max();
+        let mut percent = self.lasting.loss_percent;
+        for planned in &self.delays {
+            if let Fault::PacketLoss { percent: lost, for_us } = planned.fault
+                && planned.at_us <= self.now
+                && at < (planned.at_us + for_us).min(self.scenario.active_us)
+            {
+                percent = percent.max(Some(lost));
+            }
+        }
         percent.is_some_and(|percent| self.random.chance(percent, 100))
     }
 
@@ -220,7 +226,7 @@ impl Cluster<'_> {
 
     /// A mutation: also sends votes to a member that they are not addressed to.
     fn misroute_votes(&mut self, process: Process, id: ConnectionId, bytes: &Bytes) {
-        if self.plan.sabotage != Some(Sabotage::Misroute) {
+        if self.scenario.sabotage != Some(Sabotage::Misroute) {
             return;
         }
         let Some(connection) = self.network.get(id) else { return };
@@ -375,7 +381,7 @@ impl Cluster<'_> {
         for &(from, to) in ways {
             self.network.cut(from, to);
             for id in self.network.find(|connection| connection.is_between(from, to)) {
-                if self.plan.quiesce_after_us.is_some() || self.random.chance(1, 2) {
+                if self.scenario.quiesce_after_us.is_some() || self.random.chance(1, 2) {
                     let gives_up_us = self.random.between(200_000, 3_000_000);
                     self.after(gives_up_us, LinkEvent::KeepAlive(id));
                 }

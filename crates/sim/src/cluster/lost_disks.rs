@@ -6,8 +6,8 @@ use crate::cluster::member::{DiskCopy, DiskDamage, Lost, SimMember};
 use crate::engine::event::OperatorEvent;
 use crate::erased::Workloads;
 use crate::observer::EventKind;
-use crate::plan::Sabotage;
-use crate::report::Situation;
+use crate::scenario::Sabotage;
+use crate::situation::Situation;
 use driftless_node::StartMode;
 use driftless_node::raft::{Membership, NodeId};
 
@@ -80,7 +80,7 @@ impl Cluster<'_> {
         id: NodeId,
         start_mode: StartMode,
     ) {
-        let hide = self.plan.sabotage == Some(Sabotage::HideWipe);
+        let hide = self.scenario.sabotage == Some(Sabotage::HideWipe);
         let member = self.members.get_mut(&id).expect("a member of this world");
         assert!(member.running.is_none(), "the disk of a running process must not be wiped");
         member.disk = SimDisk::new(false);

@@ -5,8 +5,8 @@ use crate::cluster::running::Running;
 use crate::engine::clock::{Clock, WorldTime};
 use crate::engine::network::{PeerAddress, Process};
 use crate::invariants::expected_log::ExpectedLog;
-use crate::plan::{Plan, Sabotage};
 use crate::random::Random;
+use crate::scenario::{Sabotage, Scenario};
 use driftless_node::StartMode;
 use driftless_node::log::KnownPeer;
 use driftless_node::raft::{LogTerms, Membership, Moment, NodeId, Position};
@@ -105,12 +105,17 @@ impl SimMember {
         self.damage == DiskDamage::Disk
     }
 
-    pub(crate) fn new(id: NodeId, plan: &Plan, start_mode: StartMode, mut random: Random) -> Self {
-        let rate_ppm = plan.clock_rates_ppm.get(id.0 as usize - 1).copied();
+    pub(crate) fn new(
+        id: NodeId,
+        scenario: &Scenario,
+        start_mode: StartMode,
+        mut random: Random,
+    ) -> Self {
+        let rate_ppm = scenario.clock_rates_ppm.get(id.0 as usize - 1).copied();
         let clock = Clock::new(random.below(1 << 40), rate_ppm.unwrap_or(1_000_000));
         Self {
             id,
-            disk: SimDisk::new(plan.sabotage == Some(Sabotage::DropSyncs)),
+            disk: SimDisk::new(scenario.sabotage == Some(Sabotage::DropSyncs)),
             incarnation: random.draw(),
             clock,
             random,

@@ -37,28 +37,22 @@ use crate::engine::trace::Trace;
 use crate::invariants::InvariantChecker;
 use crate::invariants::hosted::HostedGroups;
 use crate::observer::Observer;
-use crate::plan::distance::Distance;
-use crate::plan::impairment::Impairment;
-use crate::plan::outage::{MemberFault, StepKind};
-use crate::plan::scenario::{HostSettings, Scenario};
+use crate::scenario::outage::{MemberFault, StepKind};
 use driftless_host::METADATA_GROUP;
 
-use crate::plan::{Plan, Target};
 use crate::property::Breach;
 use crate::random::Random;
-use crate::report::{HostSituation, RunReport, Situation};
+use crate::report::RunReport;
+use crate::scenario::{PlannedFault, Scenario, Target};
+use crate::situation::Situation;
 use bytes::Bytes;
 use driftless_node::raft::{GroupId, Membership, NodeId, Role};
 use driftless_node::{RequestToken, StartMode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The state that clients, operator, faults and checks act on.
-#[expect(clippy::struct_excessive_bools, reason = "independent facts about the run")]
 pub(crate) struct Cluster<'a> {
-    pub(crate) plan: Plan,
-    /// Set if the members are hosts.
-    pub(crate) host_settings: Option<HostSettings>,
-    pub(crate) has_default_options: bool,
+    pub(crate) scenario: Scenario,
     /// Replaces the default of the members' option.
     pub(crate) apply_bytes_max: Option<u64>,
     /// Whether the outage makes disks or state machines slow.
@@ -78,8 +72,8 @@ pub(crate) struct Cluster<'a> {
     /// Members that store no payloads.
     pub(crate) witnesses: BTreeSet<NodeId>,
     pub(crate) network: Network,
-    pub(crate) distance: Distance,
-    pub(crate) impairments: Vec<Impairment>,
+    /// The faults of the scenario that only delay work or frames.
+    delays: Vec<PlannedFault>,
     pub(crate) lasting: LastingFaults,
     /// Checks the main group.
     pub(crate) invariants: InvariantChecker,
@@ -122,23 +116,23 @@ pub(crate) enum JobOutcome<T> {
 impl<'a> Cluster<'a> {
     /// The initial members of `scenario`, before their processes start.
     pub(crate) fn new(scenario: Scenario, mut random: Random) -> Self {
-        let Scenario { plan, distance, impairments, host_settings, outage, has_default_options } =
-            scenario;
+        let outage = &scenario.outage;
         let stays_full = outage
             .iter()
             .any(|step| matches!(step.kind, StepKind::Fail { how: MemberFault::FullDisk, .. }));
-        let ids = (1..=plan.members).map(NodeId);
+        let ids = (1..=scenario.members).map(NodeId);
         let initial = Membership::of(ids.clone());
         let initial_member = |id| {
-            let mut member = SimMember::new(id, &plan, StartMode::Bootstrap, random.split());
+            let mut member = SimMember::new(id, &scenario, StartMode::Bootstrap, random.split());
             let address = |member| (member, PeerAddress { member, moves: 0 }.to_string());
             member.known_addresses = initial.iter().map(address).collect();
             (id, member)
         };
         let members = ids.map(initial_member).collect();
         Self {
-            has_default_options,
-            keeps_space: has_default_options || stays_full || plan.seed.is_multiple_of(3),
+            keeps_space: scenario.has_default_options
+                || stays_full
+                || scenario.seed.is_multiple_of(3),
             now: 0,
             phase: Phase::Faults,
             faults_ended_at: 0,
@@ -149,13 +143,11 @@ impl<'a> Cluster<'a> {
             initial,
             witnesses: BTreeSet::new(),
             network: Network::new(),
-            distance,
-            impairments,
-            host_settings,
+            delays: scenario.faults.iter().copied().filter(|it| it.fault.is_delay()).collect(),
             hosted: HostedGroups::default(),
             doomed_groups: BTreeSet::new(),
             upgraded_hosts: BTreeSet::new(),
-            invariants: InvariantChecker::new(plan.zones),
+            invariants: InvariantChecker::new(scenario.zones),
             report: RunReport::of_one_world(),
             trace: Trace::default(),
             comparison_interval_us: None,
@@ -164,11 +156,11 @@ impl<'a> Cluster<'a> {
             observing: None,
             schedule: Schedule::default(),
             last_token: 0,
-            plan,
             apply_bytes_max: None,
             has_slow_outage: outage.iter().any(|step| {
                 matches!(step.kind, StepKind::SlowDisk { .. } | StepKind::SlowMachine { .. })
             }),
+            scenario,
         }
     }
 
@@ -179,7 +171,7 @@ impl<'a> Cluster<'a> {
 
 impl Cluster<'_> {
     pub(crate) fn has_hosts(&self) -> bool {
-        self.host_settings.is_some()
+        self.scenario.host_settings.is_some()
     }
 
     pub(crate) fn main_group(&self) -> GroupId {
@@ -229,17 +221,13 @@ impl Cluster<'_> {
     /// The result of a check, or `otherwise` if its property is not checked in this run.
     pub(crate) fn enforce<T>(&self, check: Result<T, Breach>, otherwise: T) -> Result<T, Breach> {
         match check {
-            Err(Breach(property, _)) if self.plan.unchecked.contains(&property) => Ok(otherwise),
+            Err(breach) if self.scenario.unchecked.contains(&breach.property) => Ok(otherwise),
             check => check,
         }
     }
 
     pub(crate) fn count(&mut self, situation: Situation) {
         self.report.count(situation);
-    }
-
-    pub(crate) fn count_on_hosts(&mut self, situation: HostSituation) {
-        self.report.host_counts[situation as usize] += 1;
     }
 
     /// Writes a line to the event log, if the run is narrated.

@@ -7,7 +7,7 @@ use crate::cluster::running::Running;
 use crate::engine::event::Phase;
 use crate::engine::network::{ConnectionId, End, Process};
 use crate::observer::{EventKind, MemberView, Observation, StepInput};
-use crate::plan::{Fault, Target};
+use crate::scenario::{Fault, Target};
 use bytes::Bytes;
 use driftless_node::{Action, LogJob};
 

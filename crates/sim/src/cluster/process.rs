@@ -6,8 +6,8 @@ use crate::engine::event::{Input, SimEvent, ToProcess};
 use crate::engine::network::Process;
 use crate::erased::Workloads;
 use crate::observer::EventKind;
-use crate::plan::Sabotage;
-use crate::report::Situation;
+use crate::scenario::Sabotage;
+use crate::situation::Situation;
 use driftless_node::raft::{NodeId, Role};
 use std::collections::VecDeque;
 
@@ -100,7 +100,7 @@ impl Cluster<'_> {
     fn resume_suspended(&mut self, process: Process, suspended: Suspended) {
         let (now, id) = (self.now, process.member);
         let Suspended { clock, timer_us } = suspended;
-        if self.plan.sabotage == Some(Sabotage::StopClocks) {
+        if self.scenario.sabotage == Some(Sabotage::StopClocks) {
             self.member(id).clock.resume_at(now, clock);
         }
         let running = self.running(process);

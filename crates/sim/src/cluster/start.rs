@@ -8,10 +8,10 @@ use crate::engine::event_text::describe_start;
 use crate::engine::network::Process;
 use crate::erased::Workloads;
 use crate::observer::EventKind;
-use crate::plan::{Plan, Sabotage, zone};
 use crate::property::{Breach, Property};
 use crate::random::Random;
-use crate::report::Situation;
+use crate::scenario::{Sabotage, Scenario, zone};
+use crate::situation::Situation;
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::raft::{Config, LogTerms, Membership, NodeId, Promotion};
 use driftless_node::{NodeOptions, StartError, StartMode};
@@ -64,7 +64,7 @@ impl Cluster<'_> {
         let failed_before = member.disk.memory.counters().failed_syncs;
         let mut start =
             Start { process, do_addresses_change, situations: Vec::new(), text: String::new() };
-        let started = match self.host_settings {
+        let started = match self.scenario.host_settings {
             Some(settings) => self.start_host(&mut start, settings),
             None => self.start_single(&mut start, workloads.of(self.main_group())),
         };
@@ -94,8 +94,8 @@ impl Cluster<'_> {
 
     /// The election rank of `id`. A quarter of the runs with default options have ranks.
     pub(crate) fn election_rank(&self, id: NodeId) -> u32 {
-        let mut random = Random::new(self.plan.seed ^ u64::from_le_bytes(*b"the rank"));
-        let has_ranks = self.has_default_options && random.chance(1, 4);
+        let mut random = Random::new(self.scenario.seed ^ u64::from_le_bytes(*b"the rank"));
+        let has_ranks = self.scenario.has_default_options && random.chance(1, 4);
         if has_ranks { Random::new(random.draw() ^ id.0).below(4) as u32 } else { 0 }
     }
 
@@ -103,10 +103,10 @@ impl Cluster<'_> {
     pub(crate) fn open_log<D: Disk>(&self, id: NodeId, disk: D) -> Result<Opened<D>, OpenError> {
         let member = &self.members[&id];
         let options = Options {
-            reserve_bytes: self.plan.reserve_bytes,
-            keep_free_bytes: if self.keeps_space { self.plan.segment_bytes / 2 } else { 0 },
+            reserve_bytes: self.scenario.reserve_bytes,
+            keep_free_bytes: if self.keeps_space { self.scenario.segment_bytes / 2 } else { 0 },
             drawn: member.runs,
-            ..Options::small(self.plan.segment_bytes)
+            ..Options::small(self.scenario.segment_bytes)
         };
         if Log::exists(&disk).map_err(OpenError::Io)? {
             return Log::open(disk, Some(Owner { cluster_id: CLUSTER_ID, node_id: id }), options);
@@ -128,8 +128,8 @@ impl Cluster<'_> {
     ) -> Result<NodeOptions, StartFailure> {
         let id = start.process.member;
         let Opened { log, identity, groups } = opened;
-        let mut options = options(id, &self.plan);
-        if self.has_default_options {
+        let mut options = options(id, &self.scenario);
+        if self.scenario.has_default_options {
             let defaults = Config::new(id);
             options.raft.election_jitter_us = defaults.election_jitter_us;
             options.raft.catch_up_entries_max = defaults.catch_up_entries_max;
@@ -204,7 +204,7 @@ impl Cluster<'_> {
 
     /// Mutations of the recovered state.
     fn corrupt_recovered(&self, id: NodeId, recovered: &mut Recovered) {
-        match self.plan.sabotage {
+        match self.scenario.sabotage {
             Some(Sabotage::ForgetVote) => recovered.hard_state.voted_for = None,
             Some(Sabotage::ForgetTerm) => {
                 recovered.hard_state.current_term = recovered.trail.last().term;
@@ -223,7 +223,7 @@ impl Cluster<'_> {
         if matches!(error, StartError::EntryDamaged(_)) && self.members[&id].is_damaged() {
             StartFailure::NeedsDisk(error.to_string())
         } else {
-            Breach(Property::Starts, format!("member {id}: {error}")).into()
+            Breach::new(Property::Starts, format!("member {id}: {error}")).into()
         }
     }
 
@@ -254,7 +254,10 @@ impl Cluster<'_> {
         } else if member.is_damaged() && matches!(error, OpenError::Damaged(_)) {
             self.replace_damaged_disk(workloads, id, &error.to_string());
         } else {
-            return Err(Breach(Property::Starts, format!("member {id} cannot start: {error}")));
+            return Err(Breach::new(
+                Property::Starts,
+                format!("member {id} cannot start: {error}"),
+            ));
         }
         self.after(again_us, FaultEnd::Start(id));
         Ok(())
@@ -282,34 +285,34 @@ fn draw_different_leases(raft: &mut Config, random: &mut Random) -> bool {
     true
 }
 
-fn options(id: NodeId, plan: &Plan) -> NodeOptions {
+fn options(id: NodeId, scenario: &Scenario) -> NodeOptions {
     let mut options = NodeOptions::new(id);
     options.raft = Config {
-        election_timeout_us: plan.election_timeout_us,
-        election_jitter_us: plan.election_timeout_us,
-        heartbeat_interval_us: plan.heartbeat_interval_us,
-        pre_vote: plan.pre_vote,
-        check_quorum: plan.check_quorum,
-        lease_drift_ppm: plan.lease_drift_ppm,
-        quiesce_after_us: plan.quiesce_after_us,
-        zone: zone(id, plan.zones),
-        commit_zones_min: if plan.zones == 1 || plan.sabotage == Some(Sabotage::OneZone) {
+        election_timeout_us: scenario.election_timeout_us,
+        election_jitter_us: scenario.election_timeout_us,
+        heartbeat_interval_us: scenario.heartbeat_interval_us,
+        pre_vote: scenario.pre_vote,
+        check_quorum: scenario.check_quorum,
+        lease_drift_ppm: scenario.lease_drift_ppm,
+        quiesce_after_us: scenario.quiesce_after_us,
+        zone: zone(id, scenario.zones),
+        commit_zones_min: if scenario.zones == 1 || scenario.sabotage == Some(Sabotage::OneZone) {
             1
         } else {
             2
         },
-        promotion: if plan.readmits { Promotion::Readmitted } else { Promotion::ByHand },
-        inflight_bytes_max: plan.inflight_bytes_max,
-        inflight_messages_max: plan.inflight_messages_max,
-        message_bytes_max: plan.message_bytes_max,
-        catch_up_entries_max: plan.retained_entries,
+        promotion: if scenario.readmits { Promotion::Readmitted } else { Promotion::ByHand },
+        inflight_bytes_max: scenario.inflight_bytes_max,
+        inflight_messages_max: scenario.inflight_messages_max,
+        message_bytes_max: scenario.message_bytes_max,
+        catch_up_entries_max: scenario.retained_entries,
         ..Config::new(id)
     };
-    options.readmit_lost_disks = plan.readmits;
-    options.pending_bytes_max = plan.pending_bytes_max;
-    options.cache_bytes_max = plan.cache_bytes_max;
-    options.snapshot_every_entries = plan.snapshot_every_entries;
-    options.retained_entries = plan.retained_entries;
-    options.snapshot_chunk_bytes = plan.snapshot_chunk_bytes;
+    options.readmit_lost_disks = scenario.readmits;
+    options.pending_bytes_max = scenario.pending_bytes_max;
+    options.cache_bytes_max = scenario.cache_bytes_max;
+    options.snapshot_every_entries = scenario.snapshot_every_entries;
+    options.retained_entries = scenario.retained_entries;
+    options.snapshot_chunk_bytes = scenario.snapshot_chunk_bytes;
     options
 }

@@ -5,7 +5,7 @@ use crate::cluster::member::{DiskDamage, SimMember};
 use crate::engine::event::{SimEvent, ToProcess};
 use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, Check, ensure};
-use crate::report::{HostSituation, Situation};
+use crate::situation::Situation;
 use driftless_host::host_of;
 use driftless_node::codec::frame::HelloRefusal;
 use driftless_node::log::Record;
@@ -62,7 +62,7 @@ impl Cluster<'_> {
     /// A leader with a lease must be the leader of the latest term. Only an election or a step of
     /// that leader can change this.
     pub(crate) fn check_leases(&mut self, stepped: Replica, elected: bool) -> Result<(), Breach> {
-        if self.plan.lease_drift_ppm.is_none() {
+        if self.scenario.lease_drift_ppm.is_none() {
             return Ok(());
         }
         let mut holders = Vec::new();
@@ -238,7 +238,7 @@ impl Cluster<'_> {
                 if matches!(report, Report::Readmitting { .. })
                     && replica.group != self.main_group()
                 {
-                    self.count_on_hosts(HostSituation::MemberReadmitted);
+                    self.count(Situation::MemberReadmitted);
                 }
                 if let Report::SnapshotNotSent { to, for_leader: Some(_), .. } = *report {
                     self.snapshots.without_delegate.insert(to);

@@ -205,8 +205,6 @@ pub(crate) enum FaultEvent {
     DuringJoin(NodeId),
     /// A fault ends.
     End(FaultEnd),
-    /// A state machine of this member fails, and the operator restarts the process after this time.
-    FailMachine { member: NodeId, for_us: u64 },
     /// The state of a member is changed.
     Diverge,
     /// All faults end.

@@ -1,6 +1,6 @@
 //! Texts for the event log of a simulation.
 
-use crate::plan::{Fault, Target};
+use crate::scenario::{Fault, Target};
 use driftless_node::log::Recovered;
 use driftless_node::raft::{Message, NodeId};
 use std::fmt;
@@ -118,6 +118,22 @@ impl fmt::Display for Fault {
             ),
             Self::Bandwidth { us_per_kib } => {
                 write!(f, "from now on a connection needs {us_per_kib} us per KiB")
+            }
+            Self::PacketLoss { percent, for_us } => {
+                write!(f, "{percent}% of the packets are lost, for {}", Ms(for_us))
+            }
+            Self::SlowSnapshots { delay_us_max, for_us } => {
+                write!(f, "snapshots take up to {} longer, for {}", Ms(delay_us_max), Ms(for_us))
+            }
+            Self::BlockedMachines { member, for_us } => {
+                write!(f, "the state machines of member {member} are blocked, for {}", Ms(for_us))
+            }
+            Self::SlowJobs { one_in, delay_us_max, for_us } => {
+                let delay = Ms(delay_us_max);
+                write!(f, "one job in {one_in} is late by up to {delay}, for {}", Ms(for_us))
+            }
+            Self::FailedMachine { member, for_us } => {
+                write!(f, "a state machine of member {member} fails, for {}", Ms(for_us))
             }
             Self::LoseOneBesideWitness { target, for_us } => {
                 write!(f, "{target} loses power, for {}; the others must continue", Ms(for_us))

@@ -136,7 +136,9 @@ impl<M: StateMachine, W: Workload<M>> AnyWorkload for Numbered<M, W> {
 
     fn check_history(&self, history: &AnyHistory) -> Check {
         let history = self.resolve(history);
-        self.workload.examine_history(&history).map_err(|why| Breach(Property::Machine, why))?;
+        self.workload
+            .examine_history(&history)
+            .map_err(|why| Breach::new(Property::Machine, why))?;
 
         let why = match check(&self.workload.model(), &history) {
             Verdict::Linearizable => return Ok(()),
@@ -146,7 +148,7 @@ impl<M: StateMachine, W: Workload<M>> AnyWorkload for Numbered<M, W> {
                  ({configurations} configurations): let requests meet less often"
             ),
         };
-        Err(Breach(Property::Linearizable, why))
+        Err(Breach::new(Property::Linearizable, why))
     }
 
     fn describe_input(&self, input: InputId) -> String {

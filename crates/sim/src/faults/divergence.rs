@@ -20,8 +20,8 @@ pub(super) struct Divergence<'a> {
 impl<'a> Divergence<'a> {
     /// Lets the members compare their states, and schedules the first fault.
     pub(super) fn new(cluster: &mut Cluster<'_>, spoil: Spoil<'a>) -> Self {
-        cluster.comparison_interval_us = Some(8 * cluster.plan.election_timeout_us);
-        let random = Random::new(cluster.plan.seed ^ 0x6469_7665_7267);
+        cluster.comparison_interval_us = Some(8 * cluster.scenario.election_timeout_us);
+        let random = Random::new(cluster.scenario.seed ^ 0x6469_7665_7267);
         let mut divergence = Self { spoil, random, planted: 0 };
         divergence.schedule(cluster);
         divergence
@@ -29,7 +29,7 @@ impl<'a> Divergence<'a> {
 
     fn schedule(&mut self, cluster: &mut Cluster<'_>) {
         // Some simulations have no such fault, and their members must not report any.
-        let delay_us = self.random.below(cluster.plan.active_us * 5 / 4);
+        let delay_us = self.random.below(cluster.scenario.active_us * 5 / 4);
         cluster.after(delay_us, FaultEvent::Diverge);
     }
 

@@ -2,7 +2,7 @@
 
 use crate::faults::fill_disk;
 use crate::faults::processes::crash;
-use crate::plan::outage::MemberFault;
+use crate::scenario::outage::MemberFault;
 use crate::system::System;
 use driftless_node::raft::NodeId;
 

@@ -6,7 +6,7 @@ use crate::engine::event::{FaultEnd, Phase};
 use crate::faults::processes::crash;
 use crate::observer::EventKind;
 use crate::operator::tolerates_loss;
-use crate::report::Situation;
+use crate::situation::Situation;
 use crate::system::System;
 use driftless_node::StartMode;
 use driftless_node::raft::{Membership, NodeId, NodeSet};
@@ -35,11 +35,11 @@ pub(super) fn tolerates_one_loss(system: &System<'_>) -> bool {
         && (!system.cluster.has_hosts() || hosted_groups_tolerate_loss(&system.cluster))
 }
 
-/// The operator gives each group three voters if the plan loses disks. A second loss could hit a group that
+/// The operator gives each group three voters if the scenario loses disks. A second loss could hit a group that
 /// has not re-admitted its member yet, and a host that loses its disk while it joins is never added.
 fn hosted_groups_tolerate_loss(cluster: &Cluster<'_>) -> bool {
-    cluster.plan.loses_disks
-        && cluster.plan.members >= 3
+    cluster.scenario.loses_disks
+        && cluster.scenario.members >= 3
         && cluster.members.values().all(|host| host.wiped.is_empty() && host.join.is_none())
 }
 

@@ -1,4 +1,4 @@
-//! Injects the faults of a plan, and ends them.
+//! Injects the faults of a scenario, and ends them.
 
 mod divergence;
 pub(crate) mod lasting;
@@ -22,9 +22,9 @@ use crate::faults::processes::{
 use crate::faults::rot::{rot, rot_entries};
 use crate::faults::witnesses::SingleLoss;
 use crate::observer::EventKind;
-use crate::plan::{Fault, Impairment, ImpairmentKind, Target};
 use crate::property::Breach;
-use crate::report::Situation;
+use crate::scenario::{Fault, Target};
+use crate::situation::Situation;
 use crate::system::System;
 use driftless_node::raft::NodeId;
 
@@ -56,10 +56,9 @@ impl<'a> Faults<'a> {
     ) -> Result<(), Breach> {
         match event {
             FaultEvent::Planned(number) => {
-                self.inject(system, system.cluster.plan.faults[number].fault)?;
+                self.inject(system, system.cluster.scenario.faults[number].fault)?;
             }
             FaultEvent::DuringJoin(id) => self.inject_join_fault(system, id)?,
-            FaultEvent::FailMachine { member, for_us } => fail_machine(system, member, for_us),
             FaultEvent::End(end) => self.end_fault(system, end)?,
             FaultEvent::EndFaults => end_all_faults(system)?,
             FaultEvent::Diverge => {
@@ -147,6 +146,12 @@ impl<'a> Faults<'a> {
                 cluster.after(for_us, FaultEnd::NetworkSpeed);
             }
             Fault::Bandwidth { us_per_kib } => cluster.network.set_bandwidth(us_per_kib),
+            // The cluster looks these up whenever it draws a duration.
+            Fault::PacketLoss { .. }
+            | Fault::SlowSnapshots { .. }
+            | Fault::BlockedMachines { .. }
+            | Fault::SlowJobs { .. } => {}
+            Fault::FailedMachine { member, for_us } => fail_machine(system, NodeId(member), for_us),
             Fault::LoseOneBesideWitness { target, for_us } => {
                 let id = cluster.resolve_target(target);
                 return self.single_loss.begin(system, id, for_us);
@@ -239,7 +244,7 @@ impl<'a> Faults<'a> {
             return Ok(());
         };
         let (target, leader) = (Target::Member(at as u64 + 1), Target::Leader(at as u64 + 1));
-        let (phase, for_us_max) = (cluster.phase, 4 * cluster.plan.election_timeout_us);
+        let (phase, for_us_max) = (cluster.phase, 4 * cluster.scenario.election_timeout_us);
         let join = cluster.member(id).join.as_mut().filter(|_| phase == Phase::Faults);
         let Some(Join { random, .. }) = join else { return Ok(()) };
         let for_us = random.between(1, for_us_max);
@@ -302,20 +307,12 @@ impl<'a> Faults<'a> {
     }
 }
 
-/// Schedules the faults of the plan, and their end.
-pub(crate) fn schedule_plan(cluster: &mut Cluster<'_>) {
-    for (number, planned) in cluster.plan.faults.clone().into_iter().enumerate() {
+/// Schedules the faults of the scenario, and their end.
+pub(crate) fn schedule_faults(cluster: &mut Cluster<'_>) {
+    for (number, planned) in cluster.scenario.faults.clone().into_iter().enumerate() {
         cluster.after(planned.at_us, FaultEvent::Planned(number));
     }
-    for Impairment { during_us, kind } in cluster.impairments.clone() {
-        // The other kinds need no event: they prolong the work that begins during their time.
-        if let ImpairmentKind::FailedMachine { member } = kind {
-            let for_us = during_us.end.saturating_sub(during_us.start);
-            cluster
-                .after(during_us.start, FaultEvent::FailMachine { member: NodeId(member), for_us });
-        }
-    }
-    cluster.after(cluster.plan.active_us, FaultEvent::EndFaults);
+    cluster.after(cluster.scenario.active_us, FaultEvent::EndFaults);
 }
 
 /// Ends all faults: everything works again, and stopped members restart.

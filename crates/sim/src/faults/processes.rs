@@ -4,7 +4,7 @@
 use crate::cluster::Cluster;
 use crate::cluster::running::Suspended;
 use crate::engine::event::FaultEnd;
-use crate::report::Situation;
+use crate::situation::Situation;
 use crate::system::System;
 use driftless_node::raft::NodeId;
 
@@ -43,7 +43,7 @@ pub(super) fn pause(cluster: &mut Cluster<'_>, id: NodeId, for_us: u64) {
     running.paused = true;
     let process = running.process;
     cluster.count(Situation::Pause);
-    if for_us > 5 * cluster.plan.election_timeout_us {
+    if for_us > 5 * cluster.scenario.election_timeout_us {
         cluster.count(Situation::LongPause);
     }
     cluster.after(for_us, FaultEnd::Resume(process));

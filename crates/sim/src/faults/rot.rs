@@ -7,7 +7,7 @@ use crate::engine::event::Phase;
 use crate::faults::lost_disks::{may_lose_disk, tolerates_one_loss};
 use crate::faults::processes::crash;
 use crate::random::Random;
-use crate::report::Situation;
+use crate::situation::Situation;
 use crate::system::System;
 use driftless_node::codec::{Entry, EntryKind};
 use driftless_node::raft::{Index, NodeId};
@@ -44,7 +44,7 @@ pub(super) fn rot(system: &mut System<'_>, id: NodeId, pick: u64) {
 pub(super) fn rot_entries(system: &mut System<'_>, pick: u64) {
     if system.cluster.has_hosts() {
         // Damage to a shared log can cost a host its whole disk, so only one disk is damaged.
-        return rot(system, NodeId(1 + pick % system.cluster.plan.members), pick);
+        return rot(system, NodeId(1 + pick % system.cluster.scenario.members), pick);
     }
     if system.cluster.phase != Phase::Faults
         || system.cluster.lost_disk_count() > 0

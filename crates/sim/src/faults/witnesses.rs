@@ -9,9 +9,9 @@ use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::network::Process;
 use crate::faults::processes::crash;
-use crate::plan::witnesses::UP_TO_DATE_AFTER_US;
 use crate::property::{Check, ensure};
-use crate::report::Situation;
+use crate::scenario::witnesses::UP_TO_DATE_AFTER_US;
+use crate::situation::Situation;
 use crate::system::System;
 use driftless_node::raft::{Index, Membership, NodeId};
 use std::collections::BTreeMap;
@@ -85,7 +85,7 @@ impl SingleLoss {
     fn have_all_caught_up(&self, cluster: &Cluster<'_>) -> bool {
         cluster.data_replicas(cluster.main_group()).iter().all(|replica| {
             let at = self.caught_up_at.get(&replica.process);
-            at.is_some_and(|at| at + cluster.plan.election_timeout_us <= cluster.now)
+            at.is_some_and(|at| at + cluster.scenario.election_timeout_us <= cluster.now)
         })
     }
 
@@ -207,10 +207,11 @@ fn check_progress_without(cluster: &Cluster<'_>, lost: LostMember) -> Check {
     };
     // The leader waits for a data member for half of this time, then commits without it.
     let waited_us = blocked_since.map_or(0, |since| progress_at.saturating_sub(since));
-    // With leases, its timeout can be twice that of the plan.
+    // With leases, its timeout can be twice that of the scenario.
     let leader = cluster.leader_of(cluster.main_group());
-    let timeout_us = leader
-        .map_or(cluster.plan.election_timeout_us, |node| node.raft().config().election_timeout_us);
+    let timeout_us = leader.map_or(cluster.scenario.election_timeout_us, |node| {
+        node.raft().config().election_timeout_us
+    });
     ensure!(
         was_leader || waited_us <= timeout_us,
         SurvivesOneLoss,

@@ -202,7 +202,7 @@ impl ExpectedLog {
         let before = std::mem::replace(&mut self.acknowledged, recovered_as);
         match found {
             Some((survived, _)) => Ok((survived, pending.len() - survived)),
-            None => Err(Breach(
+            None => Err(Breach::new(
                 Property::DurableSurvives,
                 format!(
                     "member {member} restarts in term {} with the log {}, but its disk had acknowledged term {} \

@@ -12,9 +12,9 @@ mod memberships;
 use crate::describe::list;
 use crate::invariants::expected_log::ExpectedLog;
 use crate::invariants::memberships::Memberships;
-use crate::plan::zone;
 use crate::property::{Breach, Check, Property, ensure};
 use crate::random::{Digest, hash_bytes};
+use crate::scenario::zone;
 use driftless_node::codec::{Entry, EntryKind};
 use driftless_node::log::Record;
 use driftless_node::raft::{Index, LogTerms, Membership, NodeId, Position, Raft, Role, Term};
@@ -66,7 +66,7 @@ impl Content {
 /// The global state, and the checks.
 #[derive(Debug, Default)]
 pub(crate) struct InvariantChecker {
-    /// As in [`Plan`](crate::Plan).
+    /// As in [`Scenario`](crate::Scenario).
     zones: u64,
     last_states: BTreeMap<NodeId, NodeState>,
     leaders: BTreeMap<Term, NodeId>,
@@ -531,7 +531,7 @@ impl InvariantChecker {
     pub(crate) fn check_restored(&self, member: NodeId, index: Index) -> Result<usize, Breach> {
         match self.applied_through.get(&index) {
             Some(count) => Ok(*count),
-            None => Err(Breach(
+            None => Err(Breach::new(
                 Property::StateMachineSafety,
                 format!(
                     "member {member} restored a snapshot at {index}, an index that no member has \

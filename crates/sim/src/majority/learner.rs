@@ -5,9 +5,9 @@
 
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
-use crate::plan::RequestedChange;
-use crate::plan::outage::MemberFault;
 use crate::property::{Breach, Check};
+use crate::scenario::RequestedChange;
+use crate::scenario::outage::MemberFault;
 use crate::stall::Stall;
 use crate::system::System;
 use driftless_host::host_of;
@@ -73,7 +73,7 @@ impl LaggingLearner {
 
         let leader = cluster.leader_of(self.group).map(|node| host_of(node.raft().id()));
         if let Some(leader) = leader.and_then(|id| cluster.replica_on(id, self.group)) {
-            clients.probe(cluster, leader, cluster.now, cluster.plan.patience_us);
+            clients.probe(cluster, leader, cluster.now, cluster.scenario.patience_us);
             for &id in self.learners.iter().filter(|_| lasted_us > JOIN_US) {
                 if !cluster.has_hosts() {
                     cluster.lasting.failed.insert(id, MemberFault::HungDisk);

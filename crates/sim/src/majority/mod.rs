@@ -9,9 +9,9 @@ mod learner;
 mod outsiders;
 mod quorum;
 
+use crate::checks::Condition;
 use crate::checks::hosted_groups::describe_group;
 use crate::checks::open_failures::{quorum_stall, typed_client_stall};
-use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
 use crate::describe::list;
 use crate::engine::clock::WorldTime;
@@ -21,8 +21,8 @@ use crate::faults::processes::crash;
 use crate::majority::learner::LaggingLearner;
 use crate::majority::quorum::healthy_voters;
 use crate::observer::EventKind;
-use crate::plan::outage::MemberFault;
-use crate::property::{Breach, Check, ensure};
+use crate::property::{Breach, Check};
+use crate::scenario::outage::MemberFault;
 use crate::stall::Stall;
 use crate::system::System;
 use driftless_host::host_of;
@@ -68,7 +68,7 @@ impl HealthyMajority {
     /// Whether this check is still to come. Members whose states differ refuse requests, so they have none.
     pub(crate) fn is_planned(&self, cluster: &Cluster<'_>) -> bool {
         matches!(self.stage, Stage::NotBegun)
-            && cluster.has_default_options
+            && cluster.scenario.has_default_options
             && !cluster.has_spoiled_state
     }
 
@@ -180,7 +180,7 @@ impl HealthyMajority {
 
     /// Returns the time until the next check or the next stage.
     fn check_service(&mut self, system: &mut System<'_>, since: WorldTime) -> Result<u64, Breach> {
-        let timeout_us = system.cluster.plan.election_timeout_us;
+        let timeout_us = system.cluster.scenario.election_timeout_us;
         let mut served = Ok(());
         let mut have_voters_served = true;
         for &group in &self.groups {
@@ -213,13 +213,12 @@ impl HealthyMajority {
         if !can_grow && waited_us < on_slowest_clock_us(&system.cluster, service_us) + extra_us {
             return Ok(CHECK_US);
         }
-        ensure!(
-            can_grow,
-            Liveness,
-            "{why}{}\n  The healthy members are {}.",
-            system.cluster.lasting,
-            list(&self.healthy)
-        );
+        if !can_grow {
+            let healthy = list(&self.healthy);
+            return Err(why
+                .followed_by(&system.cluster.lasting)
+                .followed_by(format!("\n  The healthy members are {healthy}.")));
+        }
         self.outage_us += waited_us;
         self.stage = Stage::Healing;
         Ok(0)
@@ -255,9 +254,9 @@ impl HealthyMajority {
             let has_served = if cluster.has_hosts() && group == cluster.main_group() {
                 operator.probe_metadata(cluster, replica, since)
             } else {
-                clients.probe(cluster, replica, since, cluster.plan.patience_us)
+                clients.probe(cluster, replica, since, cluster.scenario.patience_us)
             };
-            require(has_served, Stall::Majority, || {
+            Stall::Majority.unless(has_served, || {
                 let name = cluster.name(replica);
                 format!("{name} does not answer.{}", describe_group(cluster, group))
             })?;
@@ -276,7 +275,7 @@ fn on_slowest_clock_us(cluster: &Cluster<'_>, duration_us: u64) -> u64 {
 
 fn probe_typed_clients(system: &mut System<'_>, group: GroupId, since: WorldTime) -> Condition {
     let stall = typed_client_stall(&system.cluster, group);
-    require(system.clients.probe_remotely(group, since), stall, || {
+    stall.unless(system.clients.probe_remotely(group, since), || {
         let members = describe_group(&system.cluster, group);
         format!("a typed client of group {} gets no answer.{members}", group.0)
     })

@@ -4,8 +4,8 @@ use crate::cluster::Cluster;
 use crate::faults::lasting::fail;
 use crate::faults::repair;
 use crate::observer::EventKind;
-use crate::plan::outage::MemberFault;
 use crate::property::Check;
+use crate::scenario::outage::MemberFault;
 use crate::system::System;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeSet;
@@ -77,5 +77,5 @@ fn draw_fault(cluster: &mut Cluster<'_>) -> MemberFault {
 
 /// A leader that is cut off from a required zone cannot tell that from the loss of the zone, and must then stay.
 fn allows_partial_cuts(cluster: &Cluster<'_>) -> bool {
-    cluster.plan.zones == 1
+    cluster.scenario.zones == 1
 }

@@ -3,7 +3,7 @@
 use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::engine::network::Replica;
-use crate::plan::zone;
+use crate::scenario::zone;
 use driftless_node::raft::{GroupId, Membership, NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -34,7 +34,8 @@ pub(super) fn healthy_voters(
     for membership in &possible {
         let can_elect = membership
             .is_quorum(|id| intact.get(&id).is_some_and(|voter| voter.last <= newest.last));
-        let has_zones = covers_zones(membership, cluster.plan.zones, |id| intact.contains_key(&id));
+        let has_zones =
+            covers_zones(membership, cluster.scenario.zones, |id| intact.contains_key(&id));
         if !can_elect || !has_zones {
             return Vec::new();
         }

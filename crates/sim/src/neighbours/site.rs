@@ -241,9 +241,10 @@ impl Site {
         Options { drawn: self.random.draw(), ..Options::small(256 << 10) }
     }
 
-    pub(super) fn explain(&self, Breach(property, why): Breach) -> Failure {
+    pub(super) fn explain(&self, Breach { property, stall, detail: why }: Breach) -> Failure {
         Failure {
             property,
+            stall,
             at_us: self.network.now.0,
             detail: format!("{why}\n{}", self.network.last_events()),
         }

@@ -11,7 +11,7 @@ use crate::erased::Workloads;
 use crate::operator::rehearsals::{rehearse_recovery, rehearse_restore};
 use crate::operator::restores::{Promised, check_restore};
 use crate::property::{Breach, Check, Property, ensure};
-use crate::report::HostSituation;
+use crate::situation::Situation;
 use crate::stall::Stall;
 use driftless_host::{Backup, BackupRequest, Files, GroupDisk, HostEvent, HostResponse, Salvage};
 use driftless_node::StartMode;
@@ -73,7 +73,7 @@ impl Backups {
             self.last_round = LastRound::Done;
             recover_all_disks(cluster, workloads)?;
         } else if cluster.phase == Phase::Faults {
-            let pause_us = 100_000 + cluster.random.below(cluster.plan.active_us / 2);
+            let pause_us = 100_000 + cluster.random.below(cluster.scenario.active_us / 2);
             cluster.after(pause_us, SimEvent::BackUp);
             recover_some_disks(cluster, workloads)?;
             if cluster.random.chance(1, 4) {
@@ -95,7 +95,7 @@ impl Backups {
             .filter(|(_, host)| host.is_serving)
             .map(|(process, _)| process)
             .collect();
-        let Some(&host) = cluster.random.pick(&serving).filter(|_| cluster.plan.seed % 4 < 2)
+        let Some(&host) = cluster.random.pick(&serving).filter(|_| cluster.scenario.seed % 4 < 2)
         else {
             return Ok(());
         };
@@ -133,7 +133,7 @@ impl Backups {
             return Ok(());
         };
         if matches!(response, HostResponse::Failed(_)) {
-            cluster.count_on_hosts(HostSituation::BackupFailedOver);
+            cluster.count(Situation::BackupFailedOver);
         }
         current.backup.on_response(group, from, response);
         self.advance(cluster, workloads, current)
@@ -172,7 +172,7 @@ impl Backups {
                 self.last_round = LastRound::Done;
                 rehearse_restore(cluster, current.file.clone())?;
             }
-            cluster.count_on_hosts(HostSituation::BackupRestored);
+            cluster.count(Situation::BackupRestored);
             return check_restore(cluster, workloads, current.file, &current.promised);
         }
         for BackupRequest { group, to, request, after_us } in requests {
@@ -199,7 +199,9 @@ fn recover_some_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) 
             && (member.lost.is_none() || member.start_mode == StartMode::ReplaceDisk);
         if is_honest && cluster.random.chance(3, 5) {
             // The copy keeps the faults of its disk, such as a lack of space.
-            if let Ok(log) = open_copy(member, cluster.random.draw(), cluster.plan.segment_bytes) {
+            if let Ok(log) =
+                open_copy(member, cluster.random.draw(), cluster.scenario.segment_bytes)
+            {
                 logs.push(log);
                 has_metadata |= cluster.committed.is_voter(member.id)
                     && cluster
@@ -220,7 +222,7 @@ fn recover_some_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) 
 fn recover_all_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) -> Check {
     let mut logs = Vec::new();
     for member in cluster.members.values().filter(|member| member.running.is_some()) {
-        logs.push(open_copy(member, cluster.random.draw(), cluster.plan.segment_bytes)?);
+        logs.push(open_copy(member, cluster.random.draw(), cluster.scenario.segment_bytes)?);
     }
     let salvage = Salvage::plan(logs).map_err(recovery_failed)?;
     let survivors: BTreeMap<_, _> = salvage.groups().collect();
@@ -235,7 +237,7 @@ fn recover_all_disks(cluster: &mut Cluster<'_>, workloads: &mut Workloads<'_>) -
             survivor.map_or_else(|| "is lost".to_owned(), ToString::to_string)
         );
     }
-    if cluster.plan.seed % 4 == 2 {
+    if cluster.scenario.seed % 4 == 2 {
         let mut file = Vec::new();
         salvage.write(cluster.random.draw(), &mut file).map_err(recovery_failed)?;
         rehearse_restore(cluster, file)?;
@@ -268,7 +270,7 @@ fn check_salvage(
     let mut promised = Promised::new();
     for (group, survivor) in salvage.groups() {
         if let Some(survivor) = survivor {
-            cluster.count_on_hosts(HostSituation::HostsRecovered);
+            cluster.count(Situation::HostsRecovered);
             cluster.log(|| format!("in a recovery of copies, group {} {survivor}", group.0));
             promised.insert(
                 group,
@@ -284,5 +286,5 @@ fn check_salvage(
 }
 
 fn recovery_failed(error: impl Display) -> Breach {
-    Breach(Property::Starts, format!("a recovery fails: {error}"))
+    Breach::new(Property::Starts, format!("a recovery fails: {error}"))
 }

@@ -6,7 +6,7 @@ use crate::cluster::Cluster;
 use crate::engine::event::{FaultEnd, HostWork, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::operator::Operator;
-use crate::report::HostSituation;
+use crate::situation::Situation;
 use driftless_host::{HostEvent, MemberEvent, host_of};
 use driftless_node::raft::GroupId;
 
@@ -49,7 +49,7 @@ impl GroupRecovery {
             .get(&self.group)
             .is_some_and(|record| record.recoveries.count > 0);
         if is_ordered && !cluster.is_running(self.survivor) {
-            cluster.count_on_hosts(HostSituation::GroupRecovered);
+            cluster.count(Situation::GroupRecovered);
             return true;
         }
         if operator.is_idle()
@@ -62,7 +62,7 @@ impl GroupRecovery {
                 "the checks take a stopped leader for a running one"
             );
             operator.change_metadata(cluster, plan.command);
-            let crash_us = cluster.random.below(cluster.plan.election_timeout_us);
+            let crash_us = cluster.random.below(cluster.scenario.election_timeout_us);
             cluster.after(crash_us, FaultEnd::Restart(self.survivor));
         }
         false

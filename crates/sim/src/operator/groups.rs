@@ -8,10 +8,10 @@ use crate::engine::network::Replica;
 use crate::operator::planned_moves::PlannedMoves;
 use crate::operator::promotions::Promotions;
 use crate::operator::{Operator, OperatorAction};
-use crate::plan::RequestedChange;
 use crate::property::{Check, ensure};
 use crate::random::Random;
-use crate::report::HostSituation;
+use crate::scenario::RequestedChange;
+use crate::situation::Situation;
 use bytes::Bytes;
 use driftless_host::{Command, NewGroups, Reply, host_of};
 use driftless_node::raft::{Change, GroupId, NodeId};
@@ -61,7 +61,7 @@ impl KnownGroups {
             (&Command::Create(group, _), Reply::Done)
                 if !cluster.doomed_groups.contains(&group) =>
             {
-                cluster.count_on_hosts(HostSituation::GroupCreated);
+                cluster.count(Situation::GroupCreated);
                 self.live.insert(group);
             }
             (&Command::Delete(group), reply) => {
@@ -71,11 +71,11 @@ impl KnownGroups {
                     "the metadata group refuses to delete group {}, with the reply {reply:?}",
                     group.0
                 );
-                cluster.count_on_hosts(HostSituation::GroupDeleted);
+                cluster.count(Situation::GroupDeleted);
                 self.deleted_at.entry(group).or_insert(cluster.now);
             }
             (Command::Move { .. }, Reply::Done) => {
-                cluster.count_on_hosts(HostSituation::GroupMoved);
+                cluster.count(Situation::GroupMoved);
             }
             _ => {}
         }
@@ -90,7 +90,8 @@ impl KnownGroups {
 impl Operator {
     /// Creates, moves or deletes a group, and schedules the next such request.
     pub(super) fn change_groups(&mut self, cluster: &mut Cluster<'_>) {
-        let Some(settings) = cluster.host_settings.filter(|_| cluster.phase == Phase::Faults)
+        let Some(settings) =
+            cluster.scenario.host_settings.filter(|_| cluster.phase == Phase::Faults)
         else {
             return;
         };
@@ -147,7 +148,7 @@ impl Operator {
         if cluster.random.chance(1, 4)
             && let Ok(chosen) = NewGroups::new(cluster.survey()).place(group, hosts.len())
         {
-            cluster.count_on_hosts(HostSituation::GroupPlaced);
+            cluster.count(Situation::GroupPlaced);
             hosts = chosen;
         }
         let command = Command::Create(group, hosts);
@@ -207,15 +208,15 @@ impl Operator {
             && let Some(leader) = cluster.leader_of(receiver.group)
         {
             let isolate = FaultEnd::Isolate(host_of(leader.raft().id()), cut_us);
-            cluster.after(random.below(4 * cluster.plan.latency_us + 1_000), isolate);
+            cluster.after(random.below(4 * cluster.scenario.latency_us + 1_000), isolate);
         }
         let id = pick_host(cluster);
         let change = match requested {
             RequestedChange::AddLearner => Change::AddLearner(id),
             RequestedChange::AddVoter => Change::AddVoter(id),
             RequestedChange::Promote => Change::Promote(id),
-            RequestedChange::Demote(_) if !cluster.plan.loses_disks => Change::Demote(id),
-            RequestedChange::Remove(_) if !cluster.plan.loses_disks => Change::Remove(id),
+            RequestedChange::Demote(_) if !cluster.scenario.loses_disks => Change::Demote(id),
+            RequestedChange::Remove(_) if !cluster.scenario.loses_disks => Change::Remove(id),
             _ => return self.move_group(cluster, receiver.group),
         };
         cluster.log(|| format!("the change of group {} is {change:?}", receiver.group.0));
@@ -237,7 +238,7 @@ impl Operator {
         let Some(receiver) = self.pick_replica(cluster, &mut random) else { return };
         let to = pick_host(cluster);
         if cut && to != receiver.process.member {
-            cluster.after(0, FaultEnd::Isolate(to, cluster.plan.patience_us));
+            cluster.after(0, FaultEnd::Isolate(to, cluster.scenario.patience_us));
         }
         self.submit(cluster, receiver, OperatorAction::InHostedGroup, false, |token, deadline| {
             ClientRequest::Transfer { token, to, deadline }
@@ -258,7 +259,7 @@ fn pick_host(cluster: &mut Cluster<'_>) -> NodeId {
 
 /// Hosts for a group. The group must survive the loss of a disk, if one is planned.
 fn pick_hosts(cluster: &mut Cluster<'_>) -> BTreeSet<NodeId> {
-    let sizes: &[usize] = if cluster.plan.loses_disks { &[3] } else { &[1, 2, 3, 3, 3, 3, 4] };
+    let sizes: &[usize] = if cluster.scenario.loses_disks { &[3] } else { &[1, 2, 3, 3, 3, 3, 4] };
     let size = *cluster.random.pick(sizes).expect("not empty");
     let mut hosts = BTreeSet::new();
     while hosts.len() < size.min(cluster.committed.iter().count()) {

@@ -12,6 +12,7 @@ use crate::engine::event::{FaultEnd, FaultEvent, OperatorEvent};
 use crate::engine::network::Process;
 use crate::operator::Operator;
 use crate::random::Random;
+use crate::situation::Situation;
 use driftless_node::MemberKind;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
@@ -19,17 +20,8 @@ use std::collections::BTreeMap;
 /// The process repeats a lookup after this time.
 const LOOKUP_RETRY_US: u64 = 100_000;
 
-/// The largest number of faults that a join adds to those of the plan.
+/// The largest number of faults that a join adds to those of the scenario.
 const FAULTS_MAX: u64 = 3;
-
-/// An index into [`JOINING_SITUATIONS`](crate::report::JOINING_SITUATIONS).
-#[derive(Clone, Copy)]
-enum JoiningSituation {
-    BecameVoter,
-    RestartedOutside,
-    RestartedAsLearner,
-    Redirected,
-}
 
 impl Operator {
     /// Creates a member that adds itself.
@@ -57,7 +49,7 @@ impl Operator {
                 && !member.known_addresses.iter().any(is_valid)
             {
                 cluster.log(|| format!("member {id} is restarted with the addresses {current:?}"));
-                count_joining(cluster, JoiningSituation::Redirected);
+                cluster.count(Situation::JoinRedirected);
                 self.stop_process(cluster, clients, id, false);
                 cluster.member(id).known_addresses = current.clone();
                 cluster.schedule_start(id, 0);
@@ -94,14 +86,11 @@ pub(crate) fn continue_join(cluster: &mut Cluster<'_>, process: Process) {
         return;
     }
     if process.run > 1 && !cluster.committed.is_voter(id) {
-        count_joining(
-            cluster,
-            if cluster.committed.contains(id) {
-                JoiningSituation::RestartedAsLearner
-            } else {
-                JoiningSituation::RestartedOutside
-            },
-        );
+        cluster.count(if cluster.committed.contains(id) {
+            Situation::RestartedAsLearner
+        } else {
+            Situation::RestartedBeforeJoin
+        });
     }
     schedule_join_fault(cluster, id);
     complete_join_if_voter(cluster, process);
@@ -124,14 +113,15 @@ pub(crate) fn complete_join_if_voter(cluster: &mut Cluster<'_>, process: Process
 pub(super) fn complete_join(cluster: &mut Cluster<'_>, process: Process) {
     let id = process.member;
     if cluster.is_running(process) && cluster.member(id).join.take().is_some() {
-        count_joining(cluster, JoiningSituation::BecameVoter);
+        cluster.count(Situation::JoinedAsVoter);
         cluster.log(|| format!("member {id} has completed its join"));
     }
 }
 
 fn schedule_join_fault(cluster: &mut Cluster<'_>, id: NodeId) {
-    let step_us =
-        cluster.plan.latency_us + cluster.plan.latency_jitter_us + cluster.plan.disk_us_max;
+    let step_us = cluster.scenario.latency_us
+        + cluster.scenario.latency_jitter_us
+        + cluster.scenario.disk_us_max;
     let Some(join) = cluster.member(id).join.as_mut().filter(|it| it.faults_left > 0) else {
         return;
     };
@@ -139,8 +129,4 @@ fn schedule_join_fault(cluster: &mut Cluster<'_>, id: NodeId) {
     let steps = 4 << join.random.below(4);
     let in_us = join.random.below(steps * step_us);
     cluster.after(in_us, FaultEvent::DuringJoin(id));
-}
-
-fn count_joining(cluster: &mut Cluster<'_>, situation: JoiningSituation) {
-    cluster.report.joining_counts[situation as usize] += 1;
 }

@@ -26,9 +26,9 @@ use crate::operator::backups::Backups;
 use crate::operator::groups::KnownGroups;
 use crate::operator::planned_moves::PlannedMoves;
 use crate::operator::probes::Probe;
-use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
-use crate::report::Situation;
+use crate::scenario::RequestedChange;
+use crate::situation::Situation;
 use driftless_host::Command;
 use driftless_node::RequestToken;
 use driftless_node::raft::{Change, NodeId};
@@ -201,7 +201,7 @@ impl Operator {
         let membership = cluster.invariants.membership(&cluster.initial);
         let check = if membership.contains(id) {
             let text = format!("member {id} stops as removed, but is in {membership}");
-            Err(Breach(Property::ChangeIsDone, text))
+            Err(Breach::new(Property::ChangeIsDone, text))
         } else {
             Ok(())
         };

@@ -2,7 +2,7 @@
 
 use crate::cluster::Cluster;
 use crate::operator::{Operator, OperatorAction};
-use crate::report::HostSituation;
+use crate::situation::Situation;
 use driftless_host::{Command, MovePlan, Moves, Survey};
 use driftless_node::raft::{GroupId, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +33,7 @@ impl PlannedMoves {
         self.begun.retain(|&group, hosts| {
             let Ok(record) = survey.metadata().group(group) else { return false };
             if record.moving.is_none() && record.hosts() == *hosts {
-                cluster.count_on_hosts(HostSituation::PlannedMoveEnded);
+                cluster.count(Situation::PlannedMoveEnded);
                 self.moves.end(group, Ok(()));
                 return false;
             }

@@ -8,7 +8,7 @@ use crate::engine::event::FaultEnd;
 use crate::operator::Operator;
 use crate::operator::planned_moves::PlannedMoves;
 use crate::property::{Breach, ensure};
-use crate::report::HostSituation;
+use crate::situation::Situation;
 use crate::stall::Stall;
 use driftless_host::{Command, METADATA_GROUP, host_of, summarise};
 use driftless_node::Node;
@@ -105,8 +105,8 @@ impl Procedure {
             return Ok(());
         }
         let Some(step) = self.steps.front().cloned() else { return Ok(()) };
-        let has_paused =
-            cluster.now - self.step_began_at > PAUSE_TIMEOUTS * cluster.plan.election_timeout_us;
+        let has_paused = cluster.now - self.step_began_at
+            > PAUSE_TIMEOUTS * cluster.scenario.election_timeout_us;
         match step {
             Step::Upgrade(host) if has_paused || hosts_that_may_stop(cluster)?.contains(&host) => {
                 cluster.upgraded_hosts.insert(host);
@@ -128,7 +128,7 @@ impl Procedure {
             }
             Step::Drain(host) if is_healthy(cluster) => self.moves = Some(drain(cluster, host)?),
             Step::Remove(host) if !cluster.committed.contains(host) => {
-                cluster.count_on_hosts(HostSituation::HostRemoved);
+                cluster.count(Situation::HostRemoved);
                 operator.on_member_removed(cluster, clients, host)?;
             }
             Step::Remove(host) if do_all_agree => {

@@ -12,10 +12,10 @@ use crate::engine::event::{OperatorEvent, Phase};
 use crate::observer::EventKind;
 use crate::operator::ChangeReason;
 use crate::operator::Operator;
-use crate::plan::RequestedChange;
 use crate::property::{Breach, Property};
 use crate::random::Random;
-use crate::report::Situation;
+use crate::scenario::RequestedChange;
+use crate::situation::Situation;
 use driftless_node::log::Opened;
 use driftless_node::raft::{Change, Membership, NodeId};
 use driftless_node::{StartMode, cluster_after_recovery, recovery};
@@ -138,7 +138,7 @@ fn can_recover_from(cluster: &Cluster<'_>, id: NodeId, membership: &Membership) 
 /// Recovers the data directory of `id`, as `driftless recover` does.
 fn recover_from(cluster: &mut Cluster<'_>, id: NodeId) -> Result<(), Breach> {
     let cannot = |why: &dyn std::fmt::Display| {
-        Breach(Property::Starts, format!("member {id} cannot be recovered: {why}"))
+        Breach::new(Property::Starts, format!("member {id} cannot be recovered: {why}"))
     };
     let member = cluster.members.get_mut(&id).expect("a member of this world");
     // The operator uses a working disk.

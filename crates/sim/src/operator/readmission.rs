@@ -14,7 +14,7 @@ impl Operator {
     /// do so themselves.
     pub(super) fn readmit(&mut self, cluster: &mut Cluster<'_>, id: NodeId) {
         let Some(member) = cluster.members.get(&id) else { return };
-        let Some(lost) = member.lost.filter(|_| !cluster.plan.readmits && !member.is_removed)
+        let Some(lost) = member.lost.filter(|_| !cluster.scenario.readmits && !member.is_removed)
         else {
             return;
         };

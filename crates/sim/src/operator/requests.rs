@@ -8,10 +8,10 @@ use crate::engine::event::{FaultEnd, OperatorEvent, Phase, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::operator::{ChangeReason, OperatorAction, OperatorRequest};
 use crate::operator::{Operator, tolerates_loss};
-use crate::plan::{RequestedChange, Target};
 use crate::property::{Breach, ensure};
 use crate::random::Random;
-use crate::report::Situation;
+use crate::scenario::{RequestedChange, Target};
+use crate::situation::Situation;
 use crate::stall::Stall;
 use driftless_node::raft::{Change, ChangeRefusal, Membership, NodeId, Time};
 use driftless_node::{
@@ -55,7 +55,7 @@ impl Operator {
         let Some(receiver) = receiver else { return };
         if cut_us > 0 {
             // The leader has it in its log, and perhaps no other member does.
-            let soon_us = random.below(cluster.plan.latency_us + 1_000);
+            let soon_us = random.below(cluster.scenario.latency_us + 1_000);
             cluster.after(soon_us, FaultEnd::Isolate(receiver.member, cut_us));
         }
         self.request_change(cluster, receiver, changes, ChangeReason::Planned(requested), false);
@@ -64,7 +64,7 @@ impl Operator {
     /// The membership change that ends a run: all members work, so it must succeed. Returns
     /// whether a change was requested.
     pub(crate) fn request_final_change(&mut self, cluster: &mut Cluster<'_>) -> bool {
-        let mut random = Random::new(cluster.plan.seed ^ 0x006c_6173_7400);
+        let mut random = Random::new(cluster.scenario.seed ^ 0x006c_6173_7400);
         let membership = cluster.newest_membership();
         let candidates = [
             RequestedChange::AddVoter,
@@ -154,7 +154,8 @@ impl Operator {
             tolerates_loss(voters + added, witnesses + added)
         };
         // Without a leader, `membership` may come from a member that is far behind.
-        !cluster.plan.loses_disks || keeps_enough(membership) && keeps_enough(&cluster.committed)
+        !cluster.scenario.loses_disks
+            || keeps_enough(membership) && keeps_enough(&cluster.committed)
     }
 
     /// Creates a new member, which starts soon, whether or not it has been added by then.
@@ -168,7 +169,8 @@ impl Operator {
             return None;
         }
         self.next_member += 1;
-        let mut member = SimMember::new(id, &cluster.plan, StartMode::Join, cluster.random.split());
+        let mut member =
+            SimMember::new(id, &cluster.scenario, StartMode::Join, cluster.random.split());
         member.known_addresses = cluster.addresses();
         cluster.members.insert(id, member);
         if is_witness {
@@ -248,7 +250,7 @@ impl Operator {
         let receiver = if random.chance(7, 8) { leader } else { any_member };
         let Some(receiver) = receiver else { return };
         if cut && to != receiver.member {
-            let for_us = cluster.plan.patience_us * 3;
+            let for_us = cluster.scenario.patience_us * 3;
             cluster.disconnect(for_us, |one, other| one == to || other == to);
         }
         self.submit(
@@ -273,12 +275,12 @@ impl Operator {
             .log_about(receiver, |name| format!("the operator requests from {name}: {action:?}"));
         let request_timeout_us = match action {
             // A new member may need a long log, sent one entry at a time.
-            _ if must_succeed => cluster.plan.patience_us * 30,
+            _ if must_succeed => cluster.scenario.patience_us * 30,
             OperatorAction::Probe(_) => {
-                cluster.plan.patience_us * 2 + cluster.lasting.delays_us() * 20
+                cluster.scenario.patience_us * 2 + cluster.lasting.delays_us() * 20
             }
-            OperatorAction::Transfer { .. } => cluster.plan.patience_us / 2,
-            _ => cluster.plan.patience_us * 2,
+            OperatorAction::Transfer { .. } => cluster.scenario.patience_us / 2,
+            _ => cluster.scenario.patience_us * 2,
         };
         let clock = cluster.members[&receiver.process.member].clock;
         let deadline = clock.at(cluster.now).after(request_timeout_us);

@@ -34,7 +34,7 @@ pub(super) fn check_restore(
     for host in NEW_HOSTS {
         let disk = restore_with_faults(cluster, &mut backup, host)?;
         let Opened { log, groups: mut members, .. } =
-            Log::open(disk.clone(), None, Options::small(cluster.plan.segment_bytes))
+            Log::open(disk.clone(), None, Options::small(cluster.scenario.segment_bytes))
                 .map_err(failed)?;
         let mut metadata = Metadata::default();
         load(&disk, &members.pop().expect("a host is in the metadata group"), &mut metadata)?;
@@ -84,7 +84,7 @@ fn restore_with_faults(
     host: NodeId,
 ) -> Result<MemoryDisk, Breach> {
     let hosts = NEW_HOSTS.map(|id| (id, id.to_string())).into();
-    let options = Options::small(cluster.plan.segment_bytes);
+    let options = Options::small(cluster.scenario.segment_bytes);
     let mut attempt = |disk: &MemoryDisk| {
         restore(
             backup,
@@ -96,7 +96,7 @@ fn restore_with_faults(
     };
     let mut disk = MemoryDisk::new();
     disk.power_cut_after(cluster.random.below(400));
-    disk.limit_bytes(Some(cluster.random.below(8 * cluster.plan.segment_bytes)));
+    disk.limit_bytes(Some(cluster.random.below(8 * cluster.scenario.segment_bytes)));
     if attempt(&disk).is_err() {
         disk = MemoryDisk::new();
         attempt(&disk).map_err(failed)?;
@@ -141,5 +141,5 @@ fn commands_in(
 }
 
 fn failed(error: impl Display) -> Breach {
-    Breach(Property::Starts, format!("a restore fails: {error}"))
+    Breach::new(Property::Starts, format!("a restore fails: {error}"))
 }

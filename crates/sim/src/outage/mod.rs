@@ -19,8 +19,9 @@ use crate::describe::list;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{FaultEvent, Phase, SimEvent};
 use crate::outage::operations::{LastRequests, operations_ended};
-use crate::plan::outage::{OutageStep, StepKind};
-use crate::property::{Breach, Check, ensure};
+use crate::property::{Breach, Check};
+use crate::scenario::outage::{OutageStep, StepKind};
+use crate::situation::Situation;
 use crate::stall::Stall;
 use crate::system::System;
 use driftless_node::raft::{GroupId, Term};
@@ -94,7 +95,7 @@ impl Outage {
                     self.last_requests = None;
                     0
                 }
-                Err(why) => keep_waiting(cluster, since, &why)?,
+                Err(why) => keep_waiting(cluster, since, why)?,
             }
         } else if self.last_rounds_left > 0 {
             self.last_rounds_left -= 1;
@@ -157,13 +158,13 @@ impl Outage {
             })?;
         }
         if let Err(why) = served {
-            return keep_waiting(cluster, since, &why);
+            return keep_waiting(cluster, since, why);
         }
         self.probing_since = None;
         Ok(match self.steps.front() {
             Some(step) if step.follows_idle_time => SETTLE_ROUNDS * round_us(cluster),
             Some(_) => 0,
-            None => cluster.random.below(2 * cluster.plan.election_timeout_us),
+            None => cluster.random.below(2 * cluster.scenario.election_timeout_us),
         })
     }
 
@@ -199,8 +200,8 @@ impl Outage {
 
     fn check_leaders(&mut self, cluster: &Cluster<'_>) -> Check {
         // Lost packets can silence a leader for longer than its timeout, and it must then be replaced.
-        if self.long_stalls != cluster.report.long_stalls() {
-            self.long_stalls = cluster.report.long_stalls();
+        if self.long_stalls != cluster.report.of(Situation::LongStall) {
+            self.long_stalls = cluster.report.of(Situation::LongStall);
             self.led_terms.clear();
         }
         for group in self.probed.iter().copied().chain([cluster.main_group()]) {
@@ -223,15 +224,12 @@ impl Outage {
 }
 
 /// Returns the time until the next check of a condition, or fails if it is overdue.
-fn keep_waiting(cluster: &Cluster<'_>, since: WorldTime, why: &str) -> Result<u64, Breach> {
+fn keep_waiting(cluster: &Cluster<'_>, since: WorldTime, why: Breach) -> Result<u64, Breach> {
     let waited_us = cluster.now - since;
-    ensure!(
-        waited_us < bound_us(cluster),
-        Liveness,
-        "{why}{}\n  The check has waited for {} s.",
-        cluster.lasting,
-        waited_us / 1_000_000
-    );
+    if waited_us >= bound_us(cluster) {
+        let waited = format!("\n  The check has waited for {} s.", waited_us / 1_000_000);
+        return Err(why.followed_by(&cluster.lasting).followed_by(waited));
+    }
     Ok(round_us(cluster) / 4)
 }
 

@@ -1,9 +1,9 @@
 //! The operations that must end under lasting faults, if the members that they need work.
 
+use crate::checks::Condition;
 use crate::checks::hosted_groups::describe_group;
 use crate::checks::open_failures::has_slow_disk;
 use crate::checks::service::{owing_replicas, works};
-use crate::checks::{Condition, require};
 use crate::cluster::Cluster;
 use crate::describe::list;
 use crate::engine::network::Replica;
@@ -25,7 +25,7 @@ pub(super) fn operations_ended(cluster: &Cluster<'_>, operator: &Operator) -> Co
     for group in operator.groups.live.iter().copied().chain([main_group]) {
         let is_electing =
             cluster.leader_of(group).is_none() && !owing_replicas(cluster, group, None).is_empty();
-        require(!is_electing, Stall::Service, || {
+        Stall::Service.unless(!is_electing, || {
             format!("group {} has no leader.{}", group.0, describe_group(cluster, group))
         })?;
         // A host learns from the metadata group which members to start.
@@ -33,12 +33,12 @@ pub(super) fn operations_ended(cluster: &Cluster<'_>, operator: &Operator) -> Co
             && let Some((_, leader)) = serving_leader(cluster, group)
         {
             ended_in(cluster, group, leader)
-                .map_err(|why| why + &describe_group(cluster, group))?;
+                .map_err(|why| why.followed_by(describe_group(cluster, group)))?;
         }
     }
     let has_leader = serving_leader(cluster, main_group).is_some();
     for id in operator.members_with_new_addresses() {
-        require(!has_leader || !works(cluster, id), Stall::Address, || {
+        Stall::Address.unless(!has_leader || !works(cluster, id), || {
             format!(
                 "the address of member {id} is not committed.{}",
                 describe_group(cluster, main_group)
@@ -50,14 +50,14 @@ pub(super) fn operations_ended(cluster: &Cluster<'_>, operator: &Operator) -> Co
 
 fn ended_in(cluster: &Cluster<'_>, group: GroupId, leader: &Raft) -> Condition {
     let membership = leader.membership();
-    require(!membership.is_joint(), Stall::Change, || {
+    Stall::Change.unless(!membership.is_joint(), || {
         format!("the membership of group {} stays joint.", group.0)
     })?;
     for (replica, node) in cluster.replicas(group) {
         let id = node.raft().id();
         let waits = membership.contains(id) && node.awaits_readmission()
             || membership.returning.contains(&id);
-        require(!waits || !works(cluster, replica.process.member), Stall::Readmission, || {
+        Stall::Readmission.unless(!waits || !works(cluster, replica.process.member), || {
             format!("{} has a new disk.", cluster.name(replica))
         })?;
     }
@@ -74,7 +74,7 @@ fn ended_in(cluster: &Cluster<'_>, group: GroupId, leader: &Raft) -> Condition {
         membership.voters.iter().any(|id| host_of(*id) == *host && membership.may_lead(*id))
     };
     let is_owed = working.len() > failed.len() && failed.iter().all(stays);
-    require(!is_owed, Stall::Move, || {
+    Stall::Move.unless(!is_owed, || {
         format!("group {} does not reach the hosts {}.", group.0, list(&moving.hosts))
     })
 }

@@ -6,7 +6,7 @@ use crate::faults::lasting::fail;
 use crate::faults::lost_disks::{lose_disk, may_lose_disk};
 use crate::faults::processes::crash;
 use crate::observer::EventKind;
-use crate::plan::outage::{OutageStep, StepKind};
+use crate::scenario::outage::{OutageStep, StepKind};
 use crate::system::System;
 use driftless_node::raft::NodeId;
 

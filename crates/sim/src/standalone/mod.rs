@@ -41,7 +41,7 @@ pub(crate) struct Launch {
 }
 
 pub(crate) fn failed(error: impl Display) -> Breach {
-    Breach(Property::Starts, format!("a rehearsal fails: {error}"))
+    Breach::new(Property::Starts, format!("a rehearsal fails: {error}"))
 }
 
 /// The files of `disk` after a power cut, on a disk without faults.

@@ -5,7 +5,7 @@ use crate::cluster::host::machine::INJECTED_FAILURE;
 use crate::engine::event::{HostWork, Input, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::property::{Breach, Check, Property, ensure};
-use crate::report::HostSituation;
+use crate::situation::Situation;
 use crate::system::{APPLY_RETRY_US, System};
 use driftless_host::{
     HostAction, HostEvent, Job, JobDone, JobKind, LogReport, METADATA_GROUP, MemberEvent, host_of,
@@ -204,7 +204,7 @@ impl System<'_> {
         match reason {
             StopReason::Removed => {}
             StopReason::OlderProgram { .. } if !self.cluster.host(replica.process).is_upgraded => {
-                self.cluster.count_on_hosts(HostSituation::OldLearnerStopped);
+                self.cluster.count(Situation::OldLearnerStopped);
                 let is_here = |id| host_of(id) == replica.process.member;
                 let votes = self
                     .cluster
@@ -213,11 +213,11 @@ impl System<'_> {
                 ensure!(!votes, ChangeIsDone, "a move has promoted a member, and now {text}");
             }
             StopReason::MachineFailed { why, .. } if why == INJECTED_FAILURE => {
-                self.cluster.count_on_hosts(HostSituation::MachineFailed);
+                self.cluster.count(Situation::MachineFailed);
             }
-            StopReason::MachineFailed { .. } => return Err(Breach(Property::Machine, text)),
+            StopReason::MachineFailed { .. } => return Err(Breach::new(Property::Machine, text)),
             StopReason::LeaderLacksCommitted { .. } => {
-                return Err(Breach(Property::LeaderCompleteness, text));
+                return Err(Breach::new(Property::LeaderCompleteness, text));
             }
             _ => end.damage = Some(text),
         }

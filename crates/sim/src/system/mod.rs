@@ -15,9 +15,9 @@ use crate::engine::network::{Process, Replica};
 use crate::observer::EventKind;
 use crate::operator::Operator;
 use crate::operator::joining::{complete_join_if_voter, continue_join, look_up_members};
-use crate::plan::Sabotage;
 use crate::property::{Breach, Check, ensure};
-use crate::report::Situation;
+use crate::scenario::Sabotage;
+use crate::situation::Situation;
 use driftless_node::raft::NodeId;
 use driftless_node::{Action, Report, StartMode, StopReason};
 
@@ -199,7 +199,7 @@ impl System<'_> {
         let cluster = &mut self.cluster;
         match action {
             Action::Answer { token, answer } => {
-                let is_dropped = cluster.plan.sabotage == Some(Sabotage::SwallowAnswer)
+                let is_dropped = cluster.scenario.sabotage == Some(Sabotage::SwallowAnswer)
                     && cluster.random.chance(1, 40);
                 if !is_dropped
                     && !self.operator.on_operator_answer(cluster, replica, token, &answer)?
@@ -250,8 +250,8 @@ impl System<'_> {
                 "member {id} never lost its disk, but stops: {reason}"
             );
             // A run of hosts loses at most one disk, so the replacement is never outdated.
-            let is_replaced_host =
-                self.cluster.host_settings.is_some() && member.start_mode == StartMode::ReplaceDisk;
+            let is_replaced_host = self.cluster.scenario.host_settings.is_some()
+                && member.start_mode == StartMode::ReplaceDisk;
             ensure!(
                 !is_replaced_host,
                 Starts,

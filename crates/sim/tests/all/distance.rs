@@ -1,11 +1,12 @@
 //! Members that are 30 to 150 ms apart: the time of a write, catching up over a narrow link, and
 //! the return of a leader after packet loss.
 
+use crate::drawn::with_random_faults;
 use crate::support::Clients;
 use driftless_node::raft::{Index, NodeId, Note, Role};
 use driftless_sim::internal::{Observation, Observer};
-use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{Campaign, Distance, PacketLoss, Plan, RunReport, Situation, World};
+use driftless_sim::scenario::{Fault, PlannedFault, Target};
+use driftless_sim::{Campaign, RunReport, Scenario, Situation, World};
 use std::collections::BTreeMap;
 
 const MILLI: u64 = 1_000;
@@ -13,11 +14,10 @@ const SECOND: u64 = 1_000_000;
 
 /// A cluster without faults. Its election timeout is ten of its longest round trips, and at least
 /// the default.
-fn healthy(number: u64, members: u64) -> Plan {
-    let drawn = Plan::draw(Plan::FIRST_DISTANT_SEED + number);
-    let election_timeout_us =
-        (20 * (drawn.latency_us + Distance::of(drawn.seed).latency_spread_us)).max(SECOND);
-    Plan {
+fn healthy(number: u64, members: u64) -> Scenario {
+    let drawn = Scenario::without_faults(Scenario::FIRST_DISTANT_SEED + number);
+    let election_timeout_us = (20 * (drawn.latency_us + drawn.latency_spread_us)).max(SECOND);
+    Scenario {
         members,
         clients: 4,
         think_us_max: 20 * MILLI,
@@ -37,7 +37,6 @@ fn healthy(number: u64, members: u64) -> Plan {
         latency_jitter_us: 100,
         disk_us_max: 2 * MILLI,
         snapshot_every_entries: 1_000_000,
-        faults: Vec::new(),
         ..drawn
     }
 }
@@ -88,42 +87,46 @@ impl Observer for Timeline {
     }
 }
 
-fn run(plan: &Plan, clients: Clients) -> (Timeline, RunReport) {
-    let mut distance = Distance::of(plan.seed);
-    distance.losses.clear();
-    run_at(distance, plan, clients)
-}
-
-fn run_at(distance: Distance, plan: &Plan, clients: Clients) -> (Timeline, RunReport) {
-    let mut timeline = Timeline { until_us: plan.active_us, ..Timeline::default() };
-    let outcome =
-        World::new(plan.clone(), clients).at_distance(distance).observed(&mut timeline).run();
-    assert_eq!(outcome.failure, None, "{plan}");
+fn run(scenario: &Scenario, clients: Clients) -> (Timeline, RunReport) {
+    let mut timeline = Timeline { until_us: scenario.active_us, ..Timeline::default() };
+    let outcome = World::of_scenario(scenario.clone(), clients).observed(&mut timeline).run();
+    assert_eq!(outcome.failure, None, "{scenario}");
     (timeline, outcome.report)
 }
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn simulations_of_distant_members_succeed() {
-    let mut verdict =
-        Campaign::new(Plan::FIRST_DISTANT_SEED, 100).run(|_| Clients::with_padding(8_000), |_| {});
+    let run = |drawn| {
+        let scenario = Scenario { outage: Vec::new(), ..drawn };
+        World::of_scenario(scenario, Clients::with_padding(8_000)).run()
+    };
+    let mut verdict = Campaign::new(Scenario::FIRST_DISTANT_SEED, 100).run_scenarios(run, |_| {});
     assert!(verdict.is_good(), "{:#?}, missing: {:?}", verdict.failures, verdict.missing);
 
     // The drawn commands and chunks are too small to fill a narrow link, other than by coincidence.
-    for seed in (Plan::FIRST_DISTANT_SEED..).take(20) {
-        let mut plan = Plan {
+    for drawn in with_random_faults(Scenario::FIRST_DISTANT_SEED).take(20) {
+        let seed = drawn.seed;
+        let mut scenario = Scenario {
             snapshot_chunk_bytes: 32 << 10,
             snapshot_every_entries: 20,
             retained_entries: 1,
-            ..Plan::draw(seed)
+            ..drawn
         };
-        assert!(matches!(plan.faults[0].fault, Fault::Bandwidth { .. }));
-        plan.faults[0].fault = Fault::Bandwidth { us_per_kib: 30 * MILLI };
-        let outcome = World::new(plan, Clients::with_padding(16_000)).run();
+        scenario.faults.retain(|planned| !matches!(planned.fault, Fault::Bandwidth { .. }));
+        scenario.add(0, Fault::Bandwidth { us_per_kib: 30 * MILLI });
+        let outcome = World::of_scenario(scenario, Clients::with_padding(16_000)).run();
         assert_eq!(outcome.failure, None, "seed {seed}");
         verdict.report.add(&outcome.report);
     }
-    assert!(verdict.report.of_distance().all(|(_, count)| count > 0), "{}", verdict.report);
+    for situation in [
+        Situation::DistantFrame,
+        Situation::NarrowLink,
+        Situation::PacketLost,
+        Situation::LongStall,
+    ] {
+        assert!(verdict.report.of(situation) > 0, "never: {}", situation.text());
+    }
 }
 
 #[test]
@@ -131,18 +134,23 @@ fn a_write_at_the_leader_takes_one_round_trip_to_the_nearest_majority_and_one_sy
     const SYNC_US: u64 = 10 * MILLI;
     for number in 0..10 {
         let members = 3 + number % 2 * 2;
-        let mut plan =
-            Plan { clients: 1, active_us: 60 * SECOND, disk_us_max: 0, ..healthy(number, members) };
+        let mut scenario = Scenario {
+            clients: 1,
+            active_us: 60 * SECOND,
+            disk_us_max: 0,
+            ..healthy(number, members)
+        };
         for target in (1..=members).map(Target::Member) {
             // Such a disk takes exactly 20 us for each job.
-            let fault = Fault::SlowDisk { target, factor: SYNC_US / 20, for_us: plan.active_us };
-            plan.faults.push(PlannedFault { at_us: 0, fault });
+            let fault =
+                Fault::SlowDisk { target, factor: SYNC_US / 20, for_us: scenario.active_us };
+            scenario.faults.push(PlannedFault { at_us: 0, fault });
         }
-        let (timeline, _) = run(&plan, Clients::default());
+        let (timeline, _) = run(&scenario, Clients::default());
         let (leader, _) = timeline.serving.unwrap();
         let others = (1..=members).map(NodeId).filter(|id| *id != leader);
         let mut round_trips: Vec<u64> =
-            others.map(|id| 2 * Distance::of(plan.seed).latency_us(&plan, leader, id)).collect();
+            others.map(|id| 2 * scenario.latency_between_us(leader, id)).collect();
         round_trips.sort_unstable();
         let limit_us = round_trips[members as usize / 2 - 1] + SYNC_US;
         // The client's own link and the state machine take up to 2 ms.
@@ -150,32 +158,32 @@ fn a_write_at_the_leader_takes_one_round_trip_to_the_nearest_majority_and_one_sy
         // Some writes open a session, or wait for a disk that is busy.
         let writes = &timeline.writes_us;
         let in_time = writes.iter().filter(|took_us| expected.contains(took_us)).count();
-        assert!(in_time * 10 > writes.len() * 8, "{plan}: {writes:?}, not {expected:?}");
+        assert!(in_time * 10 > writes.len() * 8, "{scenario}: {writes:?}, not {expected:?}");
     }
 }
 
 /// A follower is down while clients write. It returns when all links carry 10 KiB a second. With
 /// `is_needed`, the other follower stops then. The leader must stay, and the follower catch up.
-fn catch_up(mut plan: Plan, is_needed: bool) -> RunReport {
+fn catch_up(mut scenario: Scenario, is_needed: bool) -> RunReport {
     let (stops_at_us, returns_at_us) = (10 * SECOND, 90 * SECOND);
     // One block, which its sender keeps in memory: the simulated disk cannot read a removed file.
     let clients = || Clients::with_padding(60 << 10);
-    plan.active_us = stops_at_us;
-    let (leader, _) = run(&plan, clients()).0.serving.unwrap();
+    scenario.active_us = stops_at_us;
+    let (leader, _) = run(&scenario, clients()).0.serving.unwrap();
     let (behind, other) = (leader.0 % 3 + 1, (leader.0 + 1) % 3 + 1);
-    plan.active_us = 180 * SECOND;
-    let mut add = |at_us, fault| plan.faults.push(PlannedFault { at_us, fault });
+    scenario.active_us = 180 * SECOND;
+    let mut add = |at_us, fault| scenario.faults.push(PlannedFault { at_us, fault });
     let stop = |member, for_us| Fault::Crash { target: Target::Member(member), for_us };
     add(stops_at_us, stop(behind, returns_at_us - stops_at_us));
     add(returns_at_us, Fault::Bandwidth { us_per_kib: 100 * MILLI });
     if is_needed {
         add(returns_at_us + 2 * SECOND, stop(other, 90 * SECOND));
     }
-    let (timeline, report) = run(&plan, clients());
+    let (timeline, report) = run(&scenario, clients());
     let is_stable = timeline.serving.is_some_and(|(_, since)| since < stops_at_us);
-    assert!(is_stable, "{plan}: elections {:?}", timeline.elections);
+    assert!(is_stable, "{scenario}: elections {:?}", timeline.elections);
     let [ahead, behind] = [leader, NodeId(behind)].map(|id| timeline.commit_indexes[&id].0);
-    assert!(ahead - behind < 20, "{plan}: the follower is at {behind} of {ahead}");
+    assert!(ahead - behind < 20, "{scenario}: the follower is at {behind} of {ahead}");
     report
 }
 
@@ -183,9 +191,7 @@ fn catch_up(mut plan: Plan, is_needed: bool) -> RunReport {
 fn a_follower_receives_entries_over_a_narrow_link_and_the_leader_stays() {
     for number in 0..3 {
         let report = catch_up(healthy(number, 3), false);
-        assert!(
-            report.of_distance().any(|(text, count)| text.contains("narrow link") && count > 0)
-        );
+        assert!(report.of(Situation::NarrowLink) > 0);
     }
 }
 
@@ -201,13 +207,13 @@ fn the_leader_stays_if_its_quorum_needs_the_follower_that_catches_up() {
 #[test]
 fn a_follower_receives_a_snapshot_over_a_narrow_link_and_the_leader_stays() {
     for number in 0..2 {
-        let plan = Plan {
+        let scenario = Scenario {
             snapshot_every_entries: 50,
             retained_entries: 100,
             snapshot_chunk_bytes: 512,
             ..healthy(number, 3)
         };
-        let report = catch_up(plan, false);
+        let report = catch_up(scenario, false);
         assert!((1..=2).contains(&report.of(Situation::SnapshotInstalled)), "number {number}");
     }
 }
@@ -217,20 +223,19 @@ fn a_follower_receives_a_snapshot_over_a_narrow_link_and_the_leader_stays() {
 fn most_leaders_survive_a_second_of_heavy_loss_and_the_others_are_replaced_soon() {
     let (mut lost, mut late) = (0, Vec::new());
     for number in 0..100 {
-        let plan = Plan {
+        let mut scenario = Scenario {
             // The default timeout, with round trips of up to 100 ms.
             latency_us: 30 * MILLI,
+            latency_spread_us: 20 * MILLI,
             election_timeout_us: SECOND,
             heartbeat_interval_us: 100 * MILLI,
             active_us: 9 * SECOND,
             ..healthy(number, 3 + number % 2 * 2)
         };
-        let mut distance = Distance::default();
-        distance.latency_spread_us = 20 * MILLI;
-        distance.losses.push(PacketLoss { at_us: 4 * SECOND, for_us: SECOND, percent: 50 });
-        let (_, since) = run_at(distance, &plan, Clients::default()).0.serving.unwrap();
+        scenario.add(4 * SECOND, Fault::PacketLoss { percent: 50, for_us: SECOND });
+        let (_, since) = run(&scenario, Clients::default()).0.serving.unwrap();
         lost += u64::from(since > 4 * SECOND);
-        if since > 5 * SECOND + 3 * plan.election_timeout_us {
+        if since > 5 * SECOND + 3 * scenario.election_timeout_us {
             late.push((number, since - 5 * SECOND));
         }
     }

@@ -3,9 +3,9 @@
 use crate::support::Clients;
 use crate::typed::{Command, Queue};
 use driftless_sim::internal::{shrink, typed_world};
-use driftless_sim::plan::{Fault, PlannedFault, Sabotage, Target};
 use driftless_sim::random::Random;
-use driftless_sim::{Campaign, Outcome, Plan, RunReport, Scenario, Situation, World};
+use driftless_sim::scenario::{Fault, Sabotage, Target};
+use driftless_sim::{Campaign, Outcome, RunReport, Scenario, Situation, World};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 /// Odd seeds have registers, whose histories are checked. Even seeds have typed groups and remote clients.
 fn run(scenario: Scenario) -> Outcome {
     let scenario = scenario.on_hosts();
-    if scenario.plan.seed % 2 == 1 {
+    if scenario.seed % 2 == 1 {
         return World::of_groups(scenario, || Clients::with_padding(600)).run();
     }
     let command = |random: &mut Random| Command::Text("-".repeat(random.below(800) as usize));
@@ -38,15 +38,17 @@ fn campaign(seeds: Range<u64>) -> RunReport {
 
 #[test]
 fn groups_are_created_moved_and_deleted_under_faults() {
-    let missing = campaign(0..3).missing_on_hosts();
-    assert!(!missing.iter().any(|text| text.starts_with("a group was")), "{missing:?}");
+    let report = campaign(0..3);
+    for situation in [Situation::GroupCreated, Situation::GroupMoved, Situation::GroupDeleted] {
+        assert!(report.of(situation) > 0, "never: {}", situation.text());
+    }
 }
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn every_situation_of_hosts_occurs() {
     let report = campaign(3..100);
-    assert_eq!(report.missing_on_hosts(), [""; 0]);
+    assert_eq!(report.missing_on_hosts(), []);
     for situation in [
         Situation::Replaced,
         Situation::CrashInWrite,
@@ -54,11 +56,14 @@ fn every_situation_of_hosts_occurs() {
         Situation::SnapshotInstalled,
         Situation::Suspended,
         Situation::LeaderReplied,
+        Situation::JoinedAsVoter,
+        Situation::DistantFrame,
+        Situation::NarrowLink,
+        Situation::PacketLost,
+        Situation::LongStall,
     ] {
         assert!(report.of(situation) > 0, "never: {}", situation.text());
     }
-    assert!(report.of_joining().any(|(_, count)| count > 0), "no host was added");
-    assert!(report.of_distance().all(|(_, count)| count > 0), "{report}");
 }
 
 #[test]
@@ -73,7 +78,7 @@ fn a_seed_of_hosts_always_gives_the_same_run() {
 fn a_failing_seed_of_hosts_is_shrunk() {
     let without_syncs = |seed| {
         let mut scenario = Scenario::draw(seed);
-        scenario.plan.sabotage = Some(Sabotage::DropSyncs);
+        scenario.sabotage = Some(Sabotage::DropSyncs);
         scenario
     };
     let fails =
@@ -91,10 +96,11 @@ fn a_failing_seed_of_hosts_is_shrunk() {
 fn idle_groups_readmit_the_members_of_a_host_with_a_new_disk() {
     let fault = Fault::WipeDisk { target: Target::Member(3), is_replacement: true };
     for number in 0..6 {
-        let faults = vec![PlannedFault { at_us: 6_000_000, fault }];
-        let plan = Plan::draw(Plan::FIRST_DISTANT_SEED + number);
-        let outcome = run(Plan { members: 3, loses_disks: true, faults, ..plan }.into());
-        assert_eq!(outcome.failure, None, "plan {number}");
+        let distant = Scenario::without_faults(Scenario::FIRST_DISTANT_SEED + number);
+        let mut scenario = Scenario { members: 3, ..distant };
+        scenario.add(6_000_000, fault);
+        let outcome = run(scenario);
+        assert_eq!(outcome.failure, None, "scenario {number}");
         assert_eq!(outcome.report.of(Situation::Replaced), 1);
     }
 }

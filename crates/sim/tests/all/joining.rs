@@ -1,53 +1,46 @@
 //! New members that add and promote themselves. A simulation fails if one of them is not a voter
 //! after the faults have ended.
 
+use crate::drawn::open_to_further_faults;
 use crate::support::Clients;
-use driftless_sim::plan::{Fault, PlannedFault, RequestedChange};
 use driftless_sim::random::Random;
-use driftless_sim::{Plan, RunReport, Situation, World};
-use std::ops::Range;
+use driftless_sim::scenario::{Fault, PlannedFault, RequestedChange};
+use driftless_sim::{RunReport, Scenario, Situation, World};
 
-/// The plan of `seed` with all its faults, and with three members that add themselves.
-fn with_joins(seed: u64) -> Plan {
-    let (mut plan, mut random) = (Plan::draw(seed), Random::new(!seed));
-    for _ in 0..3 {
-        let (requested, pick) = (RequestedChange::AddVoter, random.draw() | 1);
-        let fault = Fault::Change { requested, pick, cut_us: 0 };
-        plan.faults.push(PlannedFault { at_us: random.below(plan.active_us), fault });
-    }
-    plan
-}
-
-/// The summed report of these seeds, each with its joins.
-fn run(seeds: Range<u64>) -> RunReport {
+/// Adds three members that add themselves to each of `count` scenarios, from the seed `first` on.
+fn run_with_joins(first: u64, count: usize) -> RunReport {
     let mut report = RunReport::default();
-    // The plans of the other seeds need exactly two data members and a witness.
-    for seed in seeds.filter(|seed| seed % 16 != 15) {
-        let outcome = World::new(with_joins(seed), Clients::default()).run();
+    for mut scenario in open_to_further_faults(first).take(count) {
+        let seed = scenario.seed;
+        let mut random = Random::new(!seed);
+        for _ in 0..3 {
+            let (requested, pick) = (RequestedChange::AddVoter, random.draw() | 1);
+            scenario.add(
+                random.below(scenario.active_us),
+                Fault::Change { requested, pick, cut_us: 0 },
+            );
+        }
+
+        let outcome = World::of_scenario(scenario, Clients::default()).run();
         assert_eq!(outcome.failure, None, "seed {seed}");
         report.add(&outcome.report);
     }
     report
 }
 
-/// The number of occurrences of the situation that contains `words`.
-fn count(report: &RunReport, words: &str) -> u64 {
-    report.of_joining().find(|(text, _)| text.contains(words)).unwrap().1
-}
-
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn new_members_become_voters_under_all_faults() {
-    let report = run(0..40);
-    assert!(count(&report, "became a voter") >= 80, "{report}");
-    assert!(count(&report, "restarted before") >= 10, "{report}");
-    assert!(count(&report, "restarted as a learner") >= 10, "{report}");
+    let report = run_with_joins(0, 38);
+    assert!(report.of(Situation::JoinedAsVoter) >= 80, "{report}");
+    assert!(report.of(Situation::RestartedBeforeJoin) >= 10, "{report}");
+    assert!(report.of(Situation::RestartedAsLearner) >= 10, "{report}");
 }
 
 #[test]
 fn distant_members_become_voters() {
-    let report = run(Plan::FIRST_DISTANT_SEED..Plan::FIRST_DISTANT_SEED + 20);
-    assert!(count(&report, "became a voter") >= 30, "{report}");
+    let report = run_with_joins(Scenario::FIRST_DISTANT_SEED, 19);
+    assert!(report.of(Situation::JoinedAsVoter) >= 30, "{report}");
 }
 
 /// The first entries of a new member are older than the recovery. If it stored them without the new bootstrap ID, it
@@ -65,7 +58,7 @@ fn a_member_joins_a_recovered_cluster_despite_full_disks_and_a_power_cut() {
             (cut_at_us, Fault::PowerCutOfAll { for_us: 100_000 }),
         ];
         // The new member catches up slowly, and without a snapshot.
-        let plan = Plan {
+        let scenario = Scenario {
             members: 3,
             active_us: 8_000_000,
             election_timeout_us: 500_000,
@@ -76,9 +69,9 @@ fn a_member_joins_a_recovered_cluster_despite_full_disks_and_a_power_cut() {
             snapshot_every_entries: 10_000,
             segment_bytes: 256 << 10,
             faults: faults.map(|(at_us, fault)| PlannedFault { at_us, fault }).to_vec(),
-            ..Plan::draw(seed)
+            ..Scenario::without_faults(seed)
         };
-        let outcome = World::new(plan, Clients::default()).run();
+        let outcome = World::of_scenario(scenario, Clients::default()).run();
         assert_eq!(outcome.failure, None, "seed {seed}");
         report.add(&outcome.report);
     }

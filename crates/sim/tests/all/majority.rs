@@ -3,8 +3,8 @@
 use crate::support::Clients;
 use driftless_node::raft::{Role, Term};
 use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, Observation, Observer, WORLDS_TO_MEET_ALL};
-use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{Campaign, Outcome, RunReport, Scenario, World};
+use driftless_sim::scenario::{Fault, PlannedFault, Target};
+use driftless_sim::{Campaign, Outcome, RunReport, Scenario, Situation, World};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 const MILLI: u64 = 1_000;
@@ -12,9 +12,8 @@ const SECOND: u64 = 1_000_000;
 
 /// The scenario without its random faults, so that a campaign can run many seeds.
 fn shortened(mut scenario: Scenario) -> Scenario {
-    scenario.plan.faults.clear();
-    scenario.impairments.clear();
-    scenario.plan.active_us = 3 * SECOND;
+    scenario.faults.clear();
+    scenario.active_us = 3 * SECOND;
     scenario
 }
 
@@ -24,7 +23,7 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario) {
     let verdict = Campaign::new(DEFAULT_OPTIONS_SEEDS.start, seeds).run_scenarios(
         |scenario| {
             // Hosts with a hundred groups would take most of the time.
-            if scenario.plan.seed % 17 == 3 || has_failed.load(Relaxed) {
+            if scenario.seed % 17 == 3 || has_failed.load(Relaxed) {
                 return Outcome { report: RunReport::default(), trace: 0, failure: None };
             }
             World::of_groups(adapt(shortened(scenario)), Clients::default).run()
@@ -32,7 +31,7 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario) {
         |progress| has_failed.store(progress.failed > 0, Relaxed),
     );
     assert_eq!(verdict.failures, []);
-    assert!(verdict.report.to_string().contains("served under lasting faults"));
+    assert!(verdict.report.of(Situation::ProbeServed) > 0);
 }
 
 #[test]
@@ -65,15 +64,14 @@ fn a_full_leader_with_a_slow_clock_hands_over_after_all_disks_were_full() {
             (2 * SECOND, Fault::FullDiskOfAll { for_us: 500 * MILLI, spare_bytes: 0 }),
             (2_900 * MILLI, Fault::FullDisk { target, for_us: SECOND, spare_bytes: 0 }),
         ];
-        scenario.plan.faults = faults.map(|(at_us, fault)| PlannedFault { at_us, fault }).into();
+        scenario.faults = faults.map(|(at_us, fault)| PlannedFault { at_us, fault }).into();
         scenario
     });
 }
 
 #[test]
 fn half_of_all_seeds_have_default_options() {
-    let scenarios = (0..2_000).map(|seed| format!("{:?}", Scenario::draw(seed)));
-    let count = scenarios.filter(|text| text.contains("has_default_options: true")).count();
+    let count = (0..2_000).filter(|seed| Scenario::draw(*seed).has_default_options).count();
     assert!((930..1_070).contains(&count), "{count}");
 }
 
@@ -102,10 +100,10 @@ fn median_failover_us(fault: Fault) -> u64 {
     for seed in DEFAULT_OPTIONS_SEEDS.take(21) {
         let mut scenario = shortened(Scenario::draw(seed));
         let fault_at_us = SECOND + seed % 21 * 5 * MILLI;
-        scenario.plan.faults.push(PlannedFault { at_us: fault_at_us, fault });
-        scenario.plan.active_us = 5 * SECOND;
-        scenario.plan.think_us_max = 200 * MILLI;
-        scenario.plan.zones = 1;
+        scenario.faults.push(PlannedFault { at_us: fault_at_us, fault });
+        scenario.active_us = 5 * SECOND;
+        scenario.think_us_max = 200 * MILLI;
+        scenario.zones = 1;
 
         let mut failover = Failover { fault_at_us, term_before: Term(0), took_us: None };
         let outcome =

@@ -2,97 +2,96 @@
 //! simulations. For those that are listed in `docs/contributors/faults.md` the test prints a row
 //! for `cargo xtask mutations`.
 
+use crate::drawn::with_random_faults;
 use crate::support::Clients;
 use driftless_sim::internal::shrink;
-use driftless_sim::plan::{Fault, PlannedFault, Sabotage, Target};
-use driftless_sim::{Plan, Property, World};
+use driftless_sim::scenario::{Fault, PlannedFault, Sabotage, Target};
+use driftless_sim::{Property, Scenario, World};
 
-/// The plan of `seed` with a mutation, and the settings that the mutation needs to have an
-/// effect.
-fn plan(sabotage: Sabotage, seed: u64) -> Plan {
+/// Adds a mutation, and the settings and faults that it needs to have an effect.
+fn mutated(drawn: Scenario, sabotage: Sabotage) -> Scenario {
     // A simulation that does not recover from its mutation should end soon.
     let settle_us = 20_000_000;
-    let mut plan = Plan { sabotage: Some(sabotage), settle_us, ..Plan::draw(seed) };
+    let mut scenario = Scenario { sabotage: Some(sabotage), settle_us, ..drawn };
     match sabotage {
-        Sabotage::HideWipe if plan.members > 2 => {
+        Sabotage::HideWipe if scenario.members > 2 => {
             // Usually the peers detect it, or the leader soon restores the entries. So all disks are lost in turn.
-            for member in 1..=plan.members {
+            for member in 1..=scenario.members {
                 let fault =
                     Fault::WipeDisk { target: Target::Member(member), is_replacement: false };
-                let at_us = plan.active_us * member / (plan.members + 1);
-                plan.faults.push(PlannedFault { at_us, fault });
-                leave_with_laggards(&mut plan, member, at_us);
+                let at_us = scenario.active_us * member / (scenario.members + 1);
+                scenario.add(at_us, fault);
+                leave_with_laggards(&mut scenario, member, at_us);
             }
-            plan.loses_disks = true;
         }
-        Sabotage::StopClocks => suspend_leaders(&mut plan),
-        Sabotage::CompleteByIndex => isolate_leaders(&mut plan, 60),
+        Sabotage::StopClocks => suspend_leaders(&mut scenario),
+        Sabotage::CompleteByIndex => isolate_leaders(&mut scenario, 60),
         // Without pre-votes there are rival candidates.
         Sabotage::Misroute => {
-            plan.pre_vote = false;
-            isolate_leaders(&mut plan, 1);
+            scenario.pre_vote = false;
+            isolate_leaders(&mut scenario, 1);
         }
         _ => {}
     }
-    plan
+    scenario
 }
 
 /// From `at_us` on, `member` reaches only members that have missed the last entries. They are a majority together.
-fn leave_with_laggards(plan: &mut Plan, member: u64, at_us: u64) {
+fn leave_with_laggards(scenario: &mut Scenario, member: u64, at_us: u64) {
     const LAG_US: u64 = 1_500_000;
-    for distance in 0..plan.members - 1 {
-        let target = Target::Member((member + distance) % plan.members + 1);
-        let lags = distance < (plan.members - 1) / 2;
+    for distance in 0..scenario.members - 1 {
+        let target = Target::Member((member + distance) % scenario.members + 1);
+        let lags = distance < (scenario.members - 1) / 2;
         let (at_us, for_us) =
             if lags { (at_us.saturating_sub(LAG_US), LAG_US) } else { (at_us, 2 * LAG_US) };
-        plan.faults.push(PlannedFault { at_us, fault: Fault::Isolate { target, for_us } });
+        scenario.add(at_us, Fault::Isolate { target, for_us });
     }
 }
 
 /// Causes one election after another, with writes of the last leader still in progress on slow
 /// disks.
-fn isolate_leaders(plan: &mut Plan, disk_slowness: u64) {
-    plan.think_us_max = 20_000;
-    plan.disk_us_max = 15_000;
-    plan.election_timeout_us = 150_000;
-    plan.heartbeat_interval_us = 30_000;
-    for second in 1..plan.active_us / 1_000_000 {
+fn isolate_leaders(scenario: &mut Scenario, disk_slowness: u64) {
+    scenario.think_us_max = 20_000;
+    scenario.disk_us_max = 15_000;
+    scenario.election_timeout_us = 150_000;
+    scenario.heartbeat_interval_us = 30_000;
+    for second in 1..scenario.active_us / 1_000_000 {
         let at_us = second * 1_000_000;
         let target = Target::Leader(1);
         let fault = Fault::Isolate { target, for_us: 500_000 };
-        plan.faults.push(PlannedFault { at_us, fault });
-        for target in (1..=plan.members).map(Target::Member) {
+        scenario.add(at_us, fault);
+        for target in (1..=scenario.members).map(Target::Member) {
             let fault = Fault::SlowDisk { target, factor: disk_slowness, for_us: 1_000_000 };
-            plan.faults.push(PlannedFault { at_us, fault });
+            scenario.add(at_us, fault);
         }
     }
 }
 
 /// Suspends leaders that hold a lease for as long as it takes to elect others.
-fn suspend_leaders(plan: &mut Plan) {
-    plan.lease_drift_ppm = Some(200);
-    plan.clock_rates_ppm.fill(1_000_000);
+fn suspend_leaders(scenario: &mut Scenario) {
+    scenario.lease_drift_ppm = Some(200);
+    scenario.clock_rates_ppm.fill(1_000_000);
     let is_clock_rate = |planned: &PlannedFault| matches!(planned.fault, Fault::ClockRate { .. });
-    plan.faults.retain(|planned| !is_clock_rate(planned));
-    for second in (1..plan.active_us / 1_000_000).step_by(3) {
+    scenario.faults.retain(|planned| !is_clock_rate(planned));
+    for second in (1..scenario.active_us / 1_000_000).step_by(3) {
         let fault = Fault::Suspend { target: Target::Leader(1), for_us: 2_000_000 };
-        plan.faults.push(PlannedFault { at_us: second * 1_000_000, fault });
+        scenario.add(second * 1_000_000, fault);
     }
 }
 
 /// Runs simulations with a mutation until one of them violates an expected property. Returns
-/// its plan.
+/// its scenario.
 fn detect(
     sabotage: Sabotage,
     unchecked: &[Property],
     seeds: u64,
     is_expected: impl Fn(Property) -> bool,
-) -> (Plan, Property) {
+) -> (Scenario, Property) {
     let mut others = Vec::new();
-    for seed in 0..seeds {
-        let plan = Plan { unchecked: unchecked.to_vec(), ..plan(sabotage, seed) };
-        match World::new(plan.clone(), Clients::default()).run().failure {
-            Some(failure) if is_expected(failure.property) => return (plan, failure.property),
+    for drawn in with_random_faults(0).take(seeds as usize) {
+        let scenario = Scenario { unchecked: unchecked.to_vec(), ..mutated(drawn, sabotage) };
+        match World::of_scenario(scenario.clone(), Clients::default()).run().failure {
+            Some(failure) if is_expected(failure.property) => return (scenario, failure.property),
             failure => others.extend(failure.map(|failure| failure.property)),
         }
     }
@@ -224,16 +223,16 @@ const MUTATIONS: &[Mutation] = &[
 #[ignore = "long: .ci/run runs it"]
 fn every_mutation_is_detected() {
     for Mutation { sabotage, rows, violates, seeds } in MUTATIONS {
-        let (plan, property) =
+        let (scenario, property) =
             detect(*sabotage, &[], *seeds, |property| violates.contains(&property));
-        let seed = plan.seed;
-        println!("{sabotage:?} violates {property:?} with seed {seed}, of {seeds} at most");
+        let seed = scenario.seed;
+        println!("{sabotage:?} violates {property:?} with seed {seed}, within {seeds} runs");
         if rows.is_empty() {
             continue;
         }
-        let settle_us = Plan::draw(seed).settle_us;
-        let unmutated = Plan { sabotage: None, settle_us, ..plan };
-        let unmutated = World::new(unmutated, Clients::default()).run();
+        let settle_us = Scenario::draw(seed).settle_us;
+        let unmutated = Scenario { sabotage: None, settle_us, ..scenario };
+        let unmutated = World::of_scenario(unmutated, Clients::default()).run();
         assert_eq!(unmutated.failure, None, "without {sabotage:?}");
         for (number, description) in *rows {
             println!(
@@ -292,13 +291,14 @@ fn a_mutation_is_detected_by_several_properties() {
 
 #[test]
 fn a_failing_simulation_shrinks() {
-    let (plan, property) = detect(Sabotage::DropSyncs, &[], 20, |_| true);
+    let (scenario, property) = detect(Sabotage::DropSyncs, &[], 20, |_| true);
     let run = |scenario| World::of_scenario(scenario, Clients::default()).run();
-    let shrunk = shrink(&plan.clone().into(), run, u64::MAX).expect("the simulation fails");
+    let shrunk = shrink(&scenario, run, u64::MAX).expect("the simulation fails");
     assert_eq!(shrunk.failure.property, property);
-    assert!(shrunk.faults.len() < plan.faults.len(), "{shrunk:?} of {:?}", plan.faults);
-    let failure =
-        |faults: &[usize]| World::new(plan.with_faults(faults), Clients::default()).run().failure;
+    assert!(shrunk.faults.len() < scenario.faults.len(), "{shrunk:?} of {:?}", scenario.faults);
+    let failure = |faults: &[usize]| {
+        World::of_scenario(scenario.with_faults(faults), Clients::default()).run().failure
+    };
     assert_eq!(failure(&shrunk.faults).expect("the shrunk simulation fails"), shrunk.failure);
     for without in &shrunk.faults {
         let fewer: Vec<_> = shrunk.faults.iter().copied().filter(|it| it != without).collect();

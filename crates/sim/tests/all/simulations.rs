@@ -1,12 +1,13 @@
 //! Complete simulations of a small state machine: they succeed, are reproducible, and cover
 //! the required situations.
 
+use crate::drawn::{open_to_further_faults, with_random_faults};
 use crate::support::Clients;
-use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{Campaign, Outcome, Plan, RunReport, Situation, World};
+use driftless_sim::scenario::{Fault, PlannedFault, Target};
+use driftless_sim::{Campaign, Outcome, RunReport, Scenario, Situation, World};
 
-fn run(plan: Plan) -> Outcome {
-    World::new(plan, Clients::default()).run()
+fn run(scenario: Scenario) -> Outcome {
+    World::of_scenario(scenario, Clients::default()).run()
 }
 
 #[test]
@@ -18,14 +19,14 @@ fn two_hundred_simulations_succeed() {
     assert!(verdict.report.of(Situation::SnapshotInstalled) > 0, "{}", verdict.report);
     assert!(verdict.report.of(Situation::FollowerTruncated) > 0, "{}", verdict.report);
     assert!(verdict.report.of(Situation::SpaceReserved) > 0, "{}", verdict.report);
-    assert!(verdict.report.of_joining().any(|(_, count)| count > 0), "{}", verdict.report);
+    assert!(verdict.report.of(Situation::JoinedAsVoter) > 0, "{}", verdict.report);
 }
 
 #[test]
 fn a_seed_is_reproducible() {
     let traces: Vec<u64> = (300..312)
         .map(|seed| {
-            let (first, second) = (run(Plan::draw(seed)), run(Plan::draw(seed)));
+            let (first, second) = (run(Scenario::draw(seed)), run(Scenario::draw(seed)));
             assert_eq!(first.trace, second.trace, "seed {seed}");
             assert_eq!(first.report, second.report, "seed {seed}");
             first.trace
@@ -39,10 +40,10 @@ fn a_seed_is_reproducible() {
 
 #[test]
 fn the_event_log_does_not_change_a_run() {
-    let without_log = run(Plan::draw(5));
+    let without_log = run(Scenario::draw(5));
     let mut lines = 0;
     let count = Box::new(|_: &str| lines += 1);
-    let with_log = World::new(Plan::draw(5), Clients::default()).narrated(count).run();
+    let with_log = World::of_scenario(Scenario::draw(5), Clients::default()).narrated(count).run();
     assert_eq!(without_log.trace, with_log.trace);
     assert!(lines > 100, "{lines} lines");
 }
@@ -52,8 +53,9 @@ fn the_event_log_does_not_change_a_run() {
 #[ignore = "long: .ci/run runs it"]
 fn applications_ask_the_leader() {
     let mut report = RunReport::default();
-    for seed in 0..60 {
-        let outcome = run(Plan { asks_leader: true, ..Plan::draw(seed) });
+    for scenario in with_random_faults(0).take(60) {
+        let seed = scenario.seed;
+        let outcome = run(Scenario { asks_leader: true, ..scenario });
         assert_eq!(outcome.failure, None, "seed {seed}");
         report.add(&outcome.report);
     }
@@ -74,16 +76,16 @@ fn elections_and_reads_work_on_full_disks() {
         let faults = [(2, full), (3, kill), (5, kill), (7, kill)];
         let faults =
             faults.map(|(second, fault)| PlannedFault { at_us: second * 1_000_000, fault });
-        let plan = Plan {
+        let scenario = Scenario {
             members: 3,
             active_us: 10_000_000,
             election_timeout_us: 200_000,
             heartbeat_interval_us: 40_000,
             think_us_max: 20_000,
             faults: faults.to_vec(),
-            ..Plan::draw(seed)
+            ..Scenario::without_faults(seed)
         };
-        let outcome = run(plan);
+        let outcome = run(scenario);
         assert_eq!(outcome.failure, None, "seed {seed}");
         report.add(&outcome.report);
     }
@@ -110,16 +112,16 @@ fn a_full_disk_of_the_leader_does_not_block_clients() {
             let fault = Fault::FullDisk { target, for_us: 15_000_000, spare_bytes: seed * 2_000 };
             PlannedFault { at_us, fault }
         };
-        let plan = Plan {
+        let scenario = Scenario {
             members: 3,
             active_us: 20_000_000,
             election_timeout_us: 200_000,
             heartbeat_interval_us: 40_000,
             think_us_max: 20_000,
             faults: vec![full(2_000_000)],
-            ..Plan::draw(seed)
+            ..Scenario::without_faults(seed)
         };
-        let outcome = run(plan);
+        let outcome = run(scenario);
         assert_eq!(outcome.failure, None, "seed {seed}");
         report.add(&outcome.report);
     }
@@ -132,12 +134,12 @@ fn a_full_disk_of_the_leader_does_not_block_clients() {
 #[ignore = "long: .ci/run runs it"]
 fn corrupted_disks_are_repaired_or_replaced() {
     let mut report = RunReport::default();
-    for seed in 0..150 {
-        let mut plan = Plan { loses_disks: true, ..Plan::draw(seed) };
-        if plan.members < 3 {
+    for mut scenario in open_to_further_faults(0).take(141) {
+        let seed = scenario.seed;
+        if scenario.members < 3 {
             continue;
         }
-        let target = Target::Member(1 + seed % plan.members);
+        let target = Target::Member(1 + seed % scenario.members);
         let fault = if seed % 4 == 0 {
             Fault::LoseWrite { target }
         } else {
@@ -146,9 +148,9 @@ fn corrupted_disks_are_repaired_or_replaced() {
         let is_replaced = |planned: &PlannedFault| {
             matches!(planned.fault, Fault::Rot { .. } | Fault::LoseWrite { .. })
         };
-        plan.faults.retain(|planned| !is_replaced(planned));
-        plan.faults.push(PlannedFault { at_us: plan.active_us / 2, fault });
-        let outcome = run(plan);
+        scenario.faults.retain(|planned| !is_replaced(planned));
+        scenario.add(scenario.active_us / 2, fault);
+        let outcome = run(scenario);
         assert_eq!(outcome.failure, None, "seed {seed}, {fault:?}");
         report.add(&outcome.report);
     }

@@ -1,8 +1,9 @@
 //! State machines that do not finish a batch for seconds, together with the other faults.
 
+use crate::drawn::with_random_faults;
 use crate::support::Clients;
+use driftless_sim::World;
 use driftless_sim::internal::{Observation, Observer};
-use driftless_sim::{Plan, World};
 
 /// Whether a leader has handed over because of its state machine.
 struct HasHandedOver(bool);
@@ -22,8 +23,9 @@ impl Observer for HasHandedOver {
 #[ignore = "long: .ci/run runs it"]
 fn simulations_with_blocked_state_machines_succeed() {
     let mut has_handed_over = HasHandedOver(false);
-    for seed in 900_000_000..900_000_030 {
-        let world = World::new(Plan::draw(seed), Clients::default());
+    for scenario in with_random_faults(900_000_000).take(30) {
+        let seed = scenario.seed;
+        let world = World::of_scenario(scenario, Clients::default());
         assert_eq!(world.observed(&mut has_handed_over).run().failure, None, "seed {seed}");
     }
     assert!(has_handed_over.0);

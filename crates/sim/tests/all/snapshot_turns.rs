@@ -1,19 +1,20 @@
 //! Members take turns at slow snapshots, and a leader with a stalled disk hands over only if that helps.
 
+use crate::drawn::with_random_faults;
 use crate::support::Clients;
 use driftless_node::raft::{NodeId, Term};
 use driftless_sim::internal::{Observation, Observer};
-use driftless_sim::plan::{Fault, PlannedFault, Target};
-use driftless_sim::{Plan, World};
+use driftless_sim::scenario::{Fault, PlannedFault, Target};
+use driftless_sim::{Scenario, World};
 use std::collections::{BTreeMap, BTreeSet};
 
 const SLOW_SNAPSHOTS: u64 = 800_000_000;
 const MILLI: u64 = 1_000;
 const SECOND: u64 = 1_000_000;
 
-/// A cluster without other faults than those of its seed.
-fn healthy(seed: u64, members: u64) -> Plan {
-    Plan {
+/// A cluster without faults.
+fn healthy(seed: u64, members: u64) -> Scenario {
+    Scenario {
         members,
         clients: 4,
         active_us: 15 * SECOND,
@@ -31,8 +32,7 @@ fn healthy(seed: u64, members: u64) -> Plan {
         latency_jitter_us: 100,
         disk_us_max: 2 * MILLI,
         retained_entries: 50,
-        faults: Vec::new(),
-        ..Plan::draw(seed)
+        ..Scenario::without_faults(seed)
     }
 }
 
@@ -86,10 +86,10 @@ impl Observer for Timeline {
     }
 }
 
-fn run(plan: Plan) -> Timeline {
+fn run(scenario: Scenario) -> Timeline {
     let (seed, mut timeline) =
-        (plan.seed, Timeline { until_us: plan.active_us, ..Timeline::default() });
-    let outcome = World::new(plan, Clients::default()).observed(&mut timeline).run();
+        (scenario.seed, Timeline { until_us: scenario.active_us, ..Timeline::default() });
+    let outcome = World::of_scenario(scenario, Clients::default()).observed(&mut timeline).run();
     assert_eq!(outcome.failure, None, "seed {seed}");
     timeline
 }
@@ -102,8 +102,12 @@ fn a_quorum_is_free_of_snapshots_unless_the_log_has_doubled() {
     for seed in SLOW_SNAPSHOTS..SLOW_SNAPSHOTS + 12 {
         let members = [3, 4, 5][seed as usize % 3];
         let clients = [1, 2, 4, 12][seed as usize % 4];
-        let timeline =
-            run(Plan { snapshot_every_entries: EVERY, clients, ..healthy(seed, members) });
+        let mut scenario =
+            Scenario { snapshot_every_entries: EVERY, clients, ..healthy(seed, members) };
+        scenario
+            .add(0, Fault::SlowSnapshots { delay_us_max: 400 * MILLI, for_us: scenario.active_us });
+
+        let timeline = run(scenario);
         assert!(timeline.entries_max < 2 * EVERY, "seed {seed}: {}", timeline.entries_max);
         for Begin { entries, others } in timeline.snapshots {
             let has_free_quorum = (others as u64) < (members - 1) / 2;
@@ -120,8 +124,8 @@ fn a_quorum_is_free_of_snapshots_unless_the_log_has_doubled() {
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn simulations_with_slow_snapshots_succeed() {
-    let plans = (SLOW_SNAPSHOTS..SLOW_SNAPSHOTS + 30).map(Plan::draw);
-    assert!(plans.map(|plan| run(plan).snapshots.len()).sum::<usize>() > 100);
+    let scenarios = with_random_faults(SLOW_SNAPSHOTS).take(30);
+    assert!(scenarios.map(|scenario| run(scenario).snapshots.len()).sum::<usize>() > 100);
 }
 
 #[test]
@@ -137,13 +141,13 @@ fn a_leader_with_a_stalled_disk_hands_over_only_if_a_quorum_of_others_works() {
             };
             let mut faults: Vec<_> = targets.iter().enumerate().map(stall).collect();
             faults.sort_by_key(|fault| fault.at_us);
-            let plan = Plan {
+            let scenario = Scenario {
                 faults,
                 active_us: 10 * SECOND,
                 snapshot_every_entries: 1_000_000,
                 ..healthy(seed, 3)
             };
-            run(plan).terms.into_values().filter(|began_us| *began_us > at_us).count()
+            run(scenario).terms.into_values().filter(|began_us| *began_us > at_us).count()
         };
         assert_eq!(elections(&[Target::Leader(1)]), 1, "seed {seed}");
         // Whichever two members these are, the third one cannot be elected.

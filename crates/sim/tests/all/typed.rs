@@ -1,6 +1,6 @@
 //! Typed state machines in the simulator: agreed time, and the mistakes that `simulate` must name.
 
-use driftless_sim::{Scenario, plan::Fault, simulate};
+use driftless_sim::{Scenario, scenario::Fault, simulate};
 use driftless_typed::{App, Context, Events, TimerId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
@@ -143,9 +143,10 @@ impl App for Queue {
 }
 
 fn has_true_clocks(seed: u64) -> bool {
-    let plan = Scenario::draw(seed).plan;
+    let scenario = Scenario::draw(seed);
     let is_wrong = |fault| matches!(fault, Fault::ClockLeap { .. } | Fault::ClockRate { .. });
-    plan.lease_drift_ppm.is_none() && !plan.faults.iter().any(|planned| is_wrong(planned.fault))
+    scenario.lease_drift_ppm.is_none()
+        && !scenario.faults.iter().any(|planned| is_wrong(planned.fault))
 }
 
 #[test]

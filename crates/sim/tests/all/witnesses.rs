@@ -2,8 +2,8 @@
 //! have every acknowledged write.
 
 use crate::support::Clients;
-use driftless_sim::plan::{Fault, PlannedFault, RequestedChange, Target};
-use driftless_sim::{Plan, RunReport, Situation, World};
+use driftless_sim::scenario::{Fault, PlannedFault, RequestedChange, Target};
+use driftless_sim::{RunReport, Scenario, Situation, World};
 
 /// Every sixteenth seed is such a simulation.
 fn seeds(count: u64) -> impl Iterator<Item = u64> {
@@ -15,7 +15,7 @@ fn seeds(count: u64) -> impl Iterator<Item = u64> {
 fn a_group_with_a_witness_tolerates_any_single_loss() {
     let mut report = RunReport::default();
     for seed in seeds(40) {
-        let outcome = World::new(Plan::draw(seed), Clients::default()).run();
+        let outcome = World::of_scenario(Scenario::draw(seed), Clients::default()).run();
         assert_eq!(outcome.failure, None, "seed {seed}");
         report.add(&outcome.report);
     }
@@ -34,8 +34,14 @@ fn the_operator_counts_a_requested_witness_before_it_demotes_a_voter() {
             at_us: 5_000_000,
             fault: Fault::Change { requested, pick: 0, cut_us: 0 },
         });
-        let plan = Plan { members, loses_disks: true, faults: faults.into(), ..Plan::draw(15) };
-        let outcome = World::new(plan, Clients::default()).run();
+        let scenario = Scenario {
+            members,
+            loses_disks: true,
+            faults: faults.into(),
+            active_us: 10_000_000,
+            ..Scenario::without_faults(0)
+        };
+        let outcome = World::of_scenario(scenario, Clients::default()).run();
         assert_eq!(outcome.failure, None);
         assert_eq!(outcome.report.of(Situation::WitnessAdded), 1, "{members} members");
         assert_eq!(outcome.report.of(Situation::Demoted), demotions, "{members} members");

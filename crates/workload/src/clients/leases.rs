@@ -7,9 +7,9 @@
 use driftless_kv::lease::{LeaseChanges, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Reader, Reply, Response};
 use driftless_node::raft::NodeId;
-use driftless_sim::plan::Fault;
 use driftless_sim::random::Random;
-use driftless_sim::{Ask, AskResult, Host, Plan};
+use driftless_sim::scenario::Fault;
+use driftless_sim::{Ask, AskResult, Host, Scenario};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -105,21 +105,21 @@ struct Renewing {
 }
 
 impl Leases {
-    pub(super) fn new(plan: &Plan) -> Self {
-        let initial = plan.clock_rates_ppm.iter().copied();
-        let changed = plan.faults.iter().filter_map(|planned| match planned.fault {
+    pub(super) fn new(scenario: &Scenario) -> Self {
+        let initial = scenario.clock_rates_ppm.iter().copied();
+        let changed = scenario.faults.iter().filter_map(|planned| match planned.fault {
             Fault::ClockRate { rate_ppm, .. } => Some(rate_ppm),
             _ => None,
         });
         let drift = initial.chain(changed).map(|rate_ppm| rate_ppm.abs_diff(SECOND)).max();
         let jumps = |fault: &Fault| matches!(fault, Fault::ClockLeap { .. });
         Self {
-            random: Random::new(plan.seed ^ 0x6c65_6173_6573),
+            random: Random::new(scenario.seed ^ 0x6c65_6173_6573),
             options: LessorOptions {
-                grace_ms: plan.election_timeout_us * 2 / 1_000,
+                grace_ms: scenario.election_timeout_us * 2 / 1_000,
                 drift_ppm: drift.unwrap_or_default() as u32,
             },
-            is_checked: !plan.faults.iter().any(|planned| jumps(&planned.fault)),
+            is_checked: !scenario.faults.iter().any(|planned| jumps(&planned.fault)),
             members: BTreeMap::new(),
             held: BTreeMap::new(),
             last_id: 0,

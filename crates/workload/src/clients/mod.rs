@@ -18,7 +18,7 @@ use driftless_node::raft::NodeId;
 use driftless_sim::history::{History, Outcome};
 use driftless_sim::linearizable::Model;
 use driftless_sim::random::Random;
-use driftless_sim::{Ask, Host, Plan, Request, Workload};
+use driftless_sim::{Ask, Host, Request, Scenario, Workload};
 use leases::Leases;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -180,14 +180,18 @@ pub(crate) struct KvWorkload {
 }
 
 impl KvWorkload {
-    /// The clients for the simulation of `plan`.
-    pub(crate) fn new(plan: &Plan, lease_events: Arc<LeaseEvents>, ignores_drift: bool) -> Self {
-        let mut leases = Leases::new(plan);
+    /// The clients for the simulation of `scenario`.
+    pub(crate) fn new(
+        scenario: &Scenario,
+        lease_events: Arc<LeaseEvents>,
+        ignores_drift: bool,
+    ) -> Self {
+        let mut leases = Leases::new(scenario);
         leases.events = lease_events;
         if ignores_drift {
             leases.options.drift_ppm = 0;
         }
-        let mut random = Random::new(plan.seed ^ 0x6b76);
+        let mut random = Random::new(scenario.seed ^ 0x6b76);
         Self {
             keys: random.between(1, 5),
             padding_max: *random.pick(&[0, 40, 400]).expect("not empty"),

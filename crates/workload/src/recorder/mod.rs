@@ -9,7 +9,7 @@ use driftless_node::raft::Ticket;
 use driftless_play::recording::{Content, Letter, Trigger, Write};
 use driftless_play::{DiskView, ProcessView, Recording, ServerView};
 use driftless_sim::internal::{EventKind, MemberView, Observation, Observer, StepInput};
-use driftless_sim::{Failure, Plan, Property};
+use driftless_sim::{Failure, Property, Scenario};
 use serde_json::{Map, Value, json};
 
 /// As many steps as the page shows without a delay: a few seconds of a run.
@@ -23,13 +23,13 @@ pub struct SimRecorder {
 
 impl SimRecorder {
     /// `command` repeats the run.
-    pub fn new(plan: &Plan, command: &str) -> Self {
-        let longest_us = 2 * plan.election_timeout_us;
+    pub fn new(scenario: &Scenario, command: &str) -> Self {
+        let longest_us = 2 * scenario.election_timeout_us;
         let about = [
             ("format", json!(1)),
-            ("seed", json!(plan.seed.to_string())),
+            ("seed", json!(scenario.seed.to_string())),
             ("command", json!(command)),
-            ("electionTimeout", json!([plan.election_timeout_us, longest_us])),
+            ("electionTimeout", json!([scenario.election_timeout_us, longest_us])),
         ];
         let about = about.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         Self { recording: Recording::new(STEPS_MAX), about }
@@ -47,7 +47,8 @@ impl SimRecorder {
             Property::ReadIsFresh => "readsAreFresh".to_owned(),
             _ => name[..1].to_lowercase() + &name[1..],
         };
-        let text = for_page(&failure.detail);
+        let kind = failure.stall.map(|_| failure.kind() + ": ").unwrap_or_default();
+        let text = for_page(&(kind + &failure.detail));
         self.about.insert("failure".to_owned(), json!({ "property": property, "text": text }));
         self.recording.broken(at_us, &property, &text);
     }

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod campaigns;
+mod fixed_scenarios;
 mod recordings;
 mod store;
 mod witnesses;

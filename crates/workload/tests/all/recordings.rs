@@ -1,8 +1,8 @@
 //! Recordings are consistent, show the state of the simulator, and end with what it found.
 
 use driftless_sim::internal::{Observation, Observer};
-use driftless_sim::plan::Sabotage;
-use driftless_sim::{Outcome, Plan};
+use driftless_sim::scenario::Sabotage;
+use driftless_sim::{Outcome, Scenario};
 use driftless_workload::{STEPS_MAX, SimRecorder, StoreRun, run_store};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -32,11 +32,11 @@ impl Observer for Comparison {
     }
 }
 
-fn record(plan: Plan) -> (Outcome, Value, BTreeMap<String, Value>) {
-    let recorder = SimRecorder::new(&plan, "driftless sim");
+fn record(scenario: Scenario) -> (Outcome, Value, BTreeMap<String, Value>) {
+    let recorder = SimRecorder::new(&scenario, "driftless sim");
     let mut comparison = Comparison { recorder, members: BTreeMap::new() };
     let outcome =
-        run_store(plan.into(), StoreRun { observer: Some(&mut comparison), ..StoreRun::default() });
+        run_store(scenario, StoreRun { observer: Some(&mut comparison), ..StoreRun::default() });
     let Comparison { recorder, members } = comparison;
     (outcome, serde_json::from_str(&recorder.into_json()).unwrap(), members)
 }
@@ -98,9 +98,9 @@ fn replay(recording: &Value) -> Value {
 #[test]
 fn recordings_show_the_state_of_the_simulator() {
     for seed in [2, 7, 15] {
-        let plan = Plan::draw(seed);
-        let unobserved = run_store(plan.clone().into(), StoreRun::default());
-        let (outcome, recording, members) = record(plan);
+        let scenario = Scenario::draw(seed);
+        let unobserved = run_store(scenario.clone(), StoreRun::default());
+        let (outcome, recording, members) = record(scenario);
         assert_eq!(outcome.trace, unobserved.trace, "seed {seed}: the observer changed the run");
         assert_eq!(outcome.failure, None, "seed {seed}");
         let state = replay(&recording);
@@ -115,8 +115,8 @@ fn recordings_show_the_state_of_the_simulator() {
 #[test]
 fn a_recording_ends_with_the_violated_property() {
     let failing = (0..20).find_map(|seed| {
-        let plan = Plan { sabotage: Some(Sabotage::ForgetVote), ..Plan::draw(seed) };
-        let (outcome, recording, _) = record(plan);
+        let scenario = Scenario { sabotage: Some(Sabotage::ForgetVote), ..Scenario::draw(seed) };
+        let (outcome, recording, _) = record(scenario);
         Some((outcome.failure?, recording))
     });
     let (failure, recording) = failing.expect("one of the seeds detects the mutation");

@@ -1,10 +1,11 @@
 //! Simulations of the key-value store.
 
+use crate::fixed_scenarios::{removal_with_a_damaged_entry, snapshot_of_the_majority};
 use bytes::Bytes;
 use driftless_kv::{Command, MemberAttributes, Store};
 use driftless_node::machine::{AppliedPosition, Batch, StateMachine as _};
-use driftless_sim::plan::Sabotage;
-use driftless_sim::{Campaign, Plan, Situation};
+use driftless_sim::scenario::Sabotage;
+use driftless_sim::{Campaign, Scenario, Situation};
 use driftless_workload::{StoreRun, run_campaign, run_store};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -19,17 +20,22 @@ fn five_hundred_simulations_succeed() {
         Situation::FollowerTruncated,
         Situation::SnapshotInstalled,
         Situation::CrashBetweenWriteAndSync,
+        Situation::DistantFrame,
+        Situation::NarrowLink,
+        Situation::PacketLost,
+        Situation::LongStall,
     ] {
         assert!(verdict.report.of(situation) > 0, "{situation:?}\n{}", verdict.report);
     }
-    assert!(verdict.report.of_distance().all(|(_, count)| count > 0), "{}", verdict.report);
 }
 
-/// A member was removed before a leader replaced its damaged entry, which was never committed.
 #[test]
 fn a_removed_member_may_keep_a_damaged_entry_that_was_superseded() {
-    let plan = Plan::draw(Plan::FIRST_DISTANT_SEED + 150);
-    assert_eq!(run_store(plan.into(), StoreRun::default()).failure, None);
+    let outcome = run_store(removal_with_a_damaged_entry(), StoreRun::default());
+    assert_eq!(outcome.failure, None);
+    for situation in [Situation::RotEntries, Situation::VotersReplaced] {
+        assert!(outcome.report.of(situation) > 0, "{situation:?}");
+    }
 }
 
 /// Changes a part of the store that the clients do not read.
@@ -45,16 +51,15 @@ fn spoil(store: &mut Store, number: u64) {
 fn a_fault_in_the_state_of_a_member_is_found_and_healed() {
     let mut events = ["is changed", "is kept in", "of the majority again", "no majority agrees"]
         .map(|words| (words, 0));
-    // In 1305, the old snapshot was removed before the log referred to the received snapshot.
-    for seed in (0..40).chain([1305]) {
-        let plan = Plan::draw(seed);
+    for scenario in (0..40).map(Scenario::draw).chain([snapshot_of_the_majority()]) {
+        let seed = scenario.seed;
         let count = Box::new(|line: &str| {
             for (words, count) in &mut events {
                 *count += u64::from(line.contains(*words));
             }
         });
         let outcome = run_store(
-            plan.into(),
+            scenario,
             StoreRun { spoil: Some(spoil), narrator: Some(count), ..StoreRun::default() },
         );
         assert_eq!(outcome.failure, None, "seed {seed}");
@@ -64,10 +69,10 @@ fn a_fault_in_the_state_of_a_member_is_found_and_healed() {
 
 #[test]
 fn a_simulation_is_reproducible() {
-    for seed in [1, 20, 300, Plan::FIRST_DISTANT_SEED] {
+    for seed in [1, 20, 300, Scenario::FIRST_DISTANT_SEED] {
         let run = || {
-            let plan = Plan::draw(seed);
-            run_store(plan.into(), StoreRun::default())
+            let scenario = Scenario::draw(seed);
+            run_store(scenario, StoreRun::default())
         };
         let (first, second) = (run(), run());
         assert_eq!(first.trace, second.trace, "seed {seed}");
@@ -79,8 +84,8 @@ fn a_simulation_is_reproducible() {
 fn lost_writes_and_stale_reads_are_detected() {
     for sabotage in [Sabotage::SkipApply, Sabotage::ReadWithoutBarrier, Sabotage::ApplyTwice] {
         let failed = (0..20).find_map(|seed| {
-            let plan = Plan { sabotage: Some(sabotage), ..Plan::draw(seed) };
-            run_store(plan.into(), StoreRun::default()).failure
+            let scenario = Scenario { sabotage: Some(sabotage), ..Scenario::draw(seed) };
+            run_store(scenario, StoreRun::default()).failure
         });
         assert!(failed.is_some(), "{sabotage:?} was not found");
     }
@@ -90,10 +95,10 @@ fn lost_writes_and_stale_reads_are_detected() {
 fn leases_are_renewed_and_end_in_simulations() {
     let (mut renewed, mut expired) = (0, 0);
     for seed in 0..20 {
-        let plan = Plan::draw(seed);
+        let scenario = Scenario::draw(seed);
         let run = StoreRun::default();
         let events = Arc::clone(&run.lease_events);
-        let failure = run_store(plan.into(), run).failure;
+        let failure = run_store(scenario, run).failure;
         assert!(failure.is_none(), "seed {seed}: {failure:?}");
         renewed += events.renewed.load(Relaxed);
         expired += events.expired.load(Relaxed);
@@ -105,9 +110,9 @@ fn leases_are_renewed_and_end_in_simulations() {
 #[ignore = "long: .ci/run runs it"]
 fn leases_that_end_early_are_detected() {
     let fails = |seed| {
-        let plan = Plan::draw(seed);
+        let scenario = Scenario::draw(seed);
         let failure =
-            run_store(plan.into(), StoreRun { ignores_drift: true, ..StoreRun::default() }).failure;
+            run_store(scenario, StoreRun { ignores_drift: true, ..StoreRun::default() }).failure;
         failure.is_some_and(|failure| failure.detail.contains("early"))
     };
     assert!((0..100).any(fails));

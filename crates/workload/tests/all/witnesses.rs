@@ -1,7 +1,7 @@
 //! Typed clients of two data members and a witness.
 
-use driftless_sim::plan::{Fault, PlannedFault, RequestedChange, Target};
-use driftless_sim::{Plan, Situation};
+use driftless_sim::scenario::{Fault, PlannedFault, RequestedChange, Target};
+use driftless_sim::{Scenario, Situation};
 use driftless_workload::run_bank;
 
 const LOSS_AT_US: u64 = 11_000_000;
@@ -16,7 +16,7 @@ fn is_lost_after_stall(stall_us: u64) -> bool {
         (LOSS_AT_US - stall_us, Fault::PairCut { one: 1, other: 2, for_us: stall_us }),
         (LOSS_AT_US, Fault::LoseOneBesideWitness { target: Target::Leader(1), for_us }),
     ];
-    let plan = Plan {
+    let scenario = Scenario {
         seed: stall_us,
         // With so few commands, a stall often begins with heartbeats alone.
         clients: 1,
@@ -28,10 +28,17 @@ fn is_lost_after_stall(stall_us: u64) -> bool {
         latency_jitter_us: 1_000,
         disk_us_max: 300,
         faults: faults.map(|(at_us, fault)| PlannedFault { at_us, fault }).into(),
-        ..Plan::draw(140_701_471)
+        members: 2,
+        clock_rates_ppm: Vec::new(),
+        inflight_messages_max: 256,
+        inflight_bytes_max: 16 << 20,
+        patience_us: 4 * ELECTION_TIMEOUT_US,
+        snapshot_every_entries: 1_000,
+        retained_entries: 200,
+        ..Scenario::without_faults(140_701_471)
     };
 
-    let outcome = run_bank(plan.into(), None);
+    let outcome = run_bank(scenario, None);
     assert_eq!(outcome.failure, None, "after a stall of {stall_us} us");
     outcome.report.of(Situation::SurvivedOneLoss) == 1
 }

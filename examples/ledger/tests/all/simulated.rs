@@ -7,7 +7,7 @@ use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless::{Bytes, NodeId};
 use driftless_sim::linearizable::Model;
 use driftless_sim::random::Random;
-use driftless_sim::{Ask, Campaign, Plan, Property, Request, Scenario, Situation, Workload, World};
+use driftless_sim::{Ask, Campaign, Property, Request, Scenario, Situation, Workload, World};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -17,7 +17,7 @@ const ACCOUNTS: [&str; 4] = ["alice", "bob", "carol", "dave"];
 fn the_ledger_survives_power_cuts() {
     let counts = Counts::default();
     let run = |scenario: Scenario| {
-        let clients = Clients::new(&scenario.plan, |ledger| ledger, &counts);
+        let clients = Clients::new(&scenario, |ledger| ledger, &counts);
         World::of_scenario(scenario, clients).run()
     };
     let verdict = Campaign::new(0, 12).run_scenarios(run, |_| {});
@@ -30,9 +30,10 @@ fn the_ledger_survives_power_cuts() {
 #[test]
 fn a_position_in_another_transaction_is_found() {
     let counts = Counts::default();
-    let failure = (0..30).map(Plan::draw).find_map(|plan| {
-        let clients = Clients::new(&plan, |it| TwoTransactions(it, Durable::default()), &counts);
-        World::new(plan, clients).run().failure
+    let failure = (0..30).map(Scenario::draw).find_map(|scenario| {
+        let clients =
+            Clients::new(&scenario, |it| TwoTransactions(it, Durable::default()), &counts);
+        World::of_scenario(scenario, clients).run().failure
     });
     let property = failure.expect("commands are applied twice after a crash").property;
     assert!(matches!(property, Property::SameState | Property::Linearizable), "{property:?}");
@@ -96,8 +97,8 @@ struct Clients<'a, M> {
 }
 
 impl<'a, M> Clients<'a, M> {
-    fn new(plan: &Plan, wrap: fn(Ledger) -> M, counts: &'a Counts) -> Self {
-        Self { wrap, disks: BTreeMap::new(), random: Random::new(plan.seed), counts }
+    fn new(scenario: &Scenario, wrap: fn(Ledger) -> M, counts: &'a Counts) -> Self {
+        Self { wrap, disks: BTreeMap::new(), random: Random::new(scenario.seed), counts }
     }
 }
 

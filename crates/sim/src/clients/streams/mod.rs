@@ -12,10 +12,10 @@ use crate::clients::streams::socket::Socket;
 use crate::cluster::Cluster;
 use crate::engine::event::{Phase, Pipe, SocketEvent, SocketInput};
 use crate::engine::network::{End, Process, Replica};
-use crate::plan::Plan;
-use crate::property::{Breach, Property};
+use crate::property::Breach;
 use crate::random::Random;
-use crate::report::HostSituation;
+use crate::scenario::Scenario;
+use crate::situation::Situation;
 use crate::stall::Stall;
 use bytes::Bytes;
 use driftless_node::raft::{GroupId, NodeId, Time};
@@ -55,12 +55,12 @@ pub(super) struct Arrival {
 }
 
 impl Streams {
-    pub(super) fn new(plan: &Plan) -> Self {
+    pub(super) fn new(scenario: &Scenario) -> Self {
         let client = |index| {
             let given = if index + 1 == CLIENTS {
                 vec![TEMPORARY_ADDRESS.to_owned()]
             } else {
-                (1..=plan.members).map(|id| id.to_string()).collect()
+                (1..=scenario.members).map(|id| id.to_string()).collect()
             };
             let known = KnownHosts::new(CLUSTER, given);
             HostClient {
@@ -72,7 +72,7 @@ impl Streams {
             }
         };
         Self {
-            random: Random::new(plan.seed ^ u64::from_le_bytes(*b"streamed")),
+            random: Random::new(scenario.seed ^ u64::from_le_bytes(*b"streamed")),
             clients: (0..CLIENTS).map(client).collect(),
             sockets: BTreeMap::new(),
             last_socket: 0,
@@ -107,7 +107,7 @@ impl Streams {
     ) -> Option<Process> {
         let client = &mut self.clients[pipe.client];
         if client.has_retired(cluster, address) {
-            cluster.count_on_hosts(HostSituation::AddressRetired);
+            cluster.count(Situation::AddressRetired);
             return None;
         }
         let chosen = client.known.choose(Time(cluster.now), address, self.random.draw());
@@ -183,10 +183,7 @@ impl Streams {
             SocketInput::Bytes(bytes) => {
                 socket.receive(end, &bytes);
                 client.handle_frames(cluster, socket, end).map_err(|InvalidFrame| {
-                    Breach(
-                        Property::Liveness,
-                        Stall::Stream.because(format!("its {end:?} gets an invalid frame")),
-                    )
+                    Stall::Stream.because(format!("its {end:?} gets an invalid frame"))
                 })?;
             }
             SocketInput::Ended => socket.multiplexer(end).shut_down(),

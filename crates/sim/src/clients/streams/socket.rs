@@ -12,7 +12,7 @@ use crate::engine::event::{Pipe, SimEvent, SocketEvent, SocketInput, ToProcess};
 use crate::engine::network::{End, Process, Replica};
 use crate::property::{Check, ensure};
 use crate::random::Random;
-use crate::report::HostSituation;
+use crate::situation::Situation;
 use crate::stall::Stall;
 use bytes::{Buf, Bytes, BytesMut};
 use driftless_host::METADATA_GROUP;
@@ -174,7 +174,7 @@ impl Socket {
                         own.unsent.advance(count);
                     } else {
                         own.is_blocked = true;
-                        cluster.count_on_hosts(HostSituation::StreamBlocked);
+                        cluster.count(Situation::StreamBlocked);
                     }
                 }
                 if own.stage == Stage::Closing && own.unsent.is_empty() {
@@ -260,9 +260,9 @@ impl Socket {
                     }
                     continue;
                 }
-                GroupLookup::TypedMember => cluster.count_on_hosts(HostSituation::StreamServed),
+                GroupLookup::TypedMember => cluster.count(Situation::StreamServed),
                 GroupLookup::Elsewhere { .. } => {
-                    cluster.count_on_hosts(HostSituation::StreamRedirected);
+                    cluster.count(Situation::StreamRedirected);
                 }
                 _ => {}
             }

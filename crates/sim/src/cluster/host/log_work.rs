@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{HostWork, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::property::Check;
-use crate::report::HostSituation;
+use crate::situation::Situation;
 use driftless_host::{IdleRun, LogReport, LogRun, LogTask, MemberResult, NextRun, Slot};
 use driftless_node::{LogDone, LogJob};
 use std::collections::BTreeSet;
@@ -60,7 +60,7 @@ impl Cluster<'_> {
                 }
             }
             LogTask::Remove(slot) => self.hosted.member_erased(id, *slot),
-            LogTask::Rewrite { .. } => self.count_on_hosts(HostSituation::EntriesRewritten),
+            LogTask::Rewrite { .. } => self.count(Situation::EntriesRewritten),
             LogTask::Clean => {}
         }
         Ok(())
@@ -81,7 +81,7 @@ impl Cluster<'_> {
         host.is_log_busy = next != NextRun::Idle;
         host.log_idle_at = now + IDLE_AFTER_US;
         if host.log.used_bytes() < bytes_before {
-            self.count_on_hosts(HostSituation::SegmentRecycled);
+            self.count(Situation::SegmentRecycled);
         }
         if self.members[&id].disk.memory.is_off() {
             return JobOutcome::PowerLost;
@@ -90,7 +90,7 @@ impl Cluster<'_> {
         let (delay_us, work) = match next {
             NextRun::Now => (self.disk_us(id), HostWork::LogWork),
             NextRun::Later => {
-                self.count_on_hosts(HostSituation::WaitedForSpace);
+                self.count(Situation::WaitedForSpace);
                 (RETRY_US + self.disk_us(id), HostWork::LogWork)
             }
             NextRun::Idle => (IDLE_AFTER_US, HostWork::LogIdle),
@@ -116,7 +116,7 @@ impl Cluster<'_> {
             }
         }
         if written.len() > 1 {
-            self.count_on_hosts(HostSituation::SharedSync);
+            self.count(Situation::SharedSync);
         }
     }
 

@@ -6,9 +6,9 @@ use crate::cluster::host::{HostedMember, SimHost};
 use crate::cluster::running::{Program, Running};
 use crate::cluster::start::{Start, StartFailure};
 use crate::engine::network::Replica;
-use crate::plan::scenario::HostSettings;
-use crate::plan::zone;
 use crate::property::{Breach, Check};
+use crate::scenario::HostSettings;
+use crate::scenario::zone;
 use driftless_host::{Files, HostCore, LogPort, Settings};
 use driftless_node::log::OpenError;
 use driftless_node::machine::StateMachine;
@@ -33,7 +33,7 @@ impl Cluster<'_> {
         // These zones guide only the placement.
         options.raft.zone = zone(id, 3);
         match self.hosted.check_recovered(id, &opened.groups) {
-            Err(Breach(_, why)) if self.members[&id].is_damaged() => {
+            Err(Breach { detail: why, .. }) if self.members[&id].is_damaged() => {
                 return Err(StartFailure::NeedsDisk(why));
             }
             check => self.enforce(check, ())?,

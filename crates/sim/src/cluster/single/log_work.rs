@@ -6,9 +6,9 @@ use crate::cluster::single::GROUP;
 use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{SimEvent, SingleWork};
 use crate::engine::network::Process;
-use crate::plan::Sabotage;
 use crate::property::{Breach, ensure};
-use crate::report::Situation;
+use crate::scenario::Sabotage;
+use crate::situation::Situation;
 use driftless_node::log::Room;
 use driftless_node::raft::{Index, Ticket};
 use driftless_node::{Event, LogDone, LogJob};
@@ -22,7 +22,7 @@ impl Cluster<'_> {
         self.check_log_job(self.main_replica(process), &job)?;
         let mut early = None;
         if let LogJob::Append { ticket, .. } = job
-            && self.plan.sabotage == Some(Sabotage::AcknowledgeEarly)
+            && self.scenario.sabotage == Some(Sabotage::AcknowledgeEarly)
         {
             let room = Room { claimed_bytes: u64::MAX, low_space: false };
             early = Some(LogDone::Appended { ticket, room });
@@ -78,7 +78,7 @@ impl Cluster<'_> {
             LogDone::Appended { ticket, .. } => Some(*ticket),
             _ => None,
         });
-        corrupt_completions(self.plan.sabotage, &ends, &single.log_queue, &mut done);
+        corrupt_completions(self.scenario.sabotage, &ends, &single.log_queue, &mut done);
         if member.disk.memory.is_off() {
             return Ok(JobOutcome::PowerLost);
         }
@@ -131,7 +131,7 @@ impl Cluster<'_> {
         {
             self.count(Situation::SpaceFreed);
         }
-        let is_reported = self.plan.sabotage == Some(Sabotage::AcknowledgeEarly)
+        let is_reported = self.scenario.sabotage == Some(Sabotage::AcknowledgeEarly)
             && matches!(what, LogDone::Appended { .. });
         !is_reported && self.is_running(process)
     }

@@ -6,10 +6,10 @@ use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{SimEvent, SingleWork};
 use crate::engine::network::Process;
 use crate::erased::AnyMachine;
-use crate::plan::Sabotage;
 use crate::property::{Breach, Property, ensure};
 use crate::random::hash_bytes;
-use crate::report::Situation;
+use crate::scenario::Sabotage;
+use crate::situation::Situation;
 use crate::workload::frozen_bytes;
 use bytes::Bytes;
 use driftless_node::machine::{Batch, StateMachine};
@@ -39,7 +39,7 @@ impl Cluster<'_> {
     /// Applies the outstanding batch, and returns the event for the node.
     pub(crate) fn apply(&mut self, process: Process) -> Result<Option<Event>, Breach> {
         let id = process.member;
-        let sabotage = self.plan.sabotage.filter(|_| self.random.chance(1, 40));
+        let sabotage = self.scenario.sabotage.filter(|_| self.random.chance(1, 40));
         let single = self.single(process);
         let Some(mut job) = single.apply.take() else { return Ok(None) };
         let (applied, after) = (single.applied, single.applied_through);
@@ -101,7 +101,7 @@ impl Cluster<'_> {
     /// Mutations of snapshots.
     fn corrupt_snapshot(&mut self, process: Process, job: SnapshotJob) -> SnapshotJob {
         let SnapshotJob::Save { mut meta, mut sidecar, maker } = job else { return job };
-        match self.plan.sabotage {
+        match self.scenario.sabotage {
             Some(Sabotage::SnapshotWithOldSidecar) => {
                 sidecar = self.snapshots.first_sidecar.get_or_insert(sidecar).clone();
             }
@@ -147,7 +147,7 @@ impl Cluster<'_> {
         match result {
             Err(why) => {
                 let text = format!("member {id} cannot load its snapshot at {index}: {why}");
-                return Err(Breach(Property::Starts, text));
+                return Err(Breach::new(Property::Starts, text));
             }
             Ok(None) => {
                 ensure!(
@@ -194,7 +194,7 @@ impl Cluster<'_> {
             self.loaded(process, index, result)?;
         }
         self.schedule_snapshot_work(process);
-        let is_reported = self.plan.sabotage == Some(Sabotage::PurgeEarly);
+        let is_reported = self.scenario.sabotage == Some(Sabotage::PurgeEarly);
         match done {
             Some(SnapshotDone::Saved { .. }) if is_reported => Ok(JobOutcome::Nothing),
             Some(done) => Ok(JobOutcome::Done(Event::Snapshot(done))),

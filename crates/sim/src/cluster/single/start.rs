@@ -43,7 +43,9 @@ impl Cluster<'_> {
         node.set_frees_space(machine.frees_space);
         node.observe_machine(&machine, &mut Vec::new());
         if let Some(failure) = machine.failure() {
-            return Err(Breach(Property::Starts, format!("member {id}: {}", failure.why)).into());
+            return Err(
+                Breach::new(Property::Starts, format!("member {id}: {}", failure.why)).into()
+            );
         }
         if let Some(command) = machine.initial_command() {
             self.invariants.command_requested(&command);

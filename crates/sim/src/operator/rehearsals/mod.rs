@@ -11,7 +11,7 @@ use crate::cluster::start::CLUSTER_ID;
 use crate::describe::list;
 use crate::property::{Check, ensure};
 use crate::random::Random;
-use crate::report::HostSituation;
+use crate::situation::Situation;
 use crate::standalone::{copy_of, failed};
 use driftless_host::{BackupFile, Command, Files, Import, MemberEvent, restore};
 use driftless_node::codec::Versions;
@@ -43,7 +43,7 @@ pub(super) fn rehearse_restore(cluster: &mut Cluster<'_>, file: Vec<u8>) -> Chec
         )
     });
 
-    let options = Options::small(cluster.plan.segment_bytes);
+    let options = Options::small(cluster.scenario.segment_bytes);
     let mut backup = BackupFile::verify(Box::new(Cursor::new(file))).map_err(failed)?;
     let addresses = restored.iter().map(|id| (*id, id.to_string())).collect();
     let mut hosts = SpareHosts::new(options.clone(), random.split());
@@ -61,10 +61,10 @@ pub(super) fn rehearse_restore(cluster: &mut Cluster<'_>, file: Vec<u8>) -> Chec
     hosts.run_until(|hosts| hosts.check_whole(&restored))?;
 
     if cluster.committed.is_quorum(|id| old.contains(&id)) {
-        cluster.count_on_hosts(HostSituation::OldHostsServed);
+        cluster.count(Situation::OldHostsServed);
         hosts.run_until(|hosts| hosts.check_serving(&old))?;
     } else if old.len() > 1 {
-        cluster.count_on_hosts(HostSituation::OldHostsStayedOut);
+        cluster.count(Situation::OldHostsStayedOut);
         for &id in &old {
             ensure!(
                 !hosts.has_members(id),
@@ -77,7 +77,7 @@ pub(super) fn rehearse_restore(cluster: &mut Cluster<'_>, file: Vec<u8>) -> Chec
     for id in old {
         hosts.cut_power(id);
     }
-    cluster.count_on_hosts(HostSituation::GroupImported);
+    cluster.count(Situation::GroupImported);
     import(&mut hosts, &restored, &mut random)
 }
 
@@ -131,7 +131,7 @@ pub(super) fn rehearse_recovery(cluster: &mut Cluster<'_>) -> Check {
     if !cluster.committed.is_quorum(|id| survivors.contains(&id)) {
         return Ok(());
     }
-    let mut hosts = SpareHosts::new(Options::small(cluster.plan.segment_bytes), random.split());
+    let mut hosts = SpareHosts::new(Options::small(cluster.scenario.segment_bytes), random.split());
     for &id in &survivors {
         hosts.start(id, copy_of(&cluster.members[&id].disk.memory, random.draw()))?;
     }
@@ -160,7 +160,7 @@ pub(super) fn rehearse_recovery(cluster: &mut Cluster<'_>) -> Check {
         open.map_or(Ok(()), |(group, why)| Err(format!("the recovered group {}: {why}", group.0)))
     })?;
     for (&group, plan) in &plans {
-        cluster.count_on_hosts(HostSituation::CopyRecovered);
+        cluster.count(Situation::CopyRecovered);
         let nodes = cluster
             .replicas(group)
             .map(|(_, node)| node.raft())

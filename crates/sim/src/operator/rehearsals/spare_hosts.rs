@@ -91,8 +91,7 @@ impl SpareHosts {
             }
             self.run_for(POLL_US)?;
         }
-        condition(self)
-            .or_else(|why| Stall::Procedure.unless(false, || format!("in a rehearsal, {why}")))
+        condition(self).map_err(|why| Stall::Procedure.because(format!("in a rehearsal, {why}")))
     }
 
     pub(super) fn run_for(&mut self, duration_us: u64) -> Check {

@@ -1,8 +1,8 @@
 //! Scenarios with the shipped options on a local network. Their faults end in a [healthy majority](crate::majority).
 
-use crate::plan::impairment::SLOW_SNAPSHOT_SEEDS;
-use crate::plan::{MILLI, Plan, SECOND};
 use crate::random::Random;
+use crate::scenario::mix::SLOW_SNAPSHOT_SEEDS;
+use crate::scenario::{MILLI, SECOND, Scenario};
 use driftless_node::NodeOptions;
 use driftless_node::raft::NodeId;
 use std::ops::Range;
@@ -19,9 +19,10 @@ pub(super) fn has_default_options(seed: u64) -> bool {
     seed % 16 != 15 && Random::new(seed ^ u64::from_le_bytes(*b"defaults")).chance(8, 15)
 }
 
-impl Plan {
+impl Scenario {
     /// Replaces the drawn options, except for the zones, the sizes of files and the interval of snapshots.
     pub(super) fn use_default_options(&mut self, random: &mut Random) {
+        self.has_default_options = true;
         let options = NodeOptions::new(NodeId(1));
         self.election_timeout_us = options.raft.election_timeout_us;
         self.heartbeat_interval_us = options.raft.heartbeat_interval_us;

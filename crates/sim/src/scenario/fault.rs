@@ -22,6 +22,7 @@ pub enum Target {
 
 /// A fault or an operator's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
 pub enum Fault {
     /// The process is killed; the page cache survives. It restarts later.
     Crash {
@@ -117,6 +118,13 @@ pub enum Fault {
     Bandwidth {
         /// Microseconds per KiB; 0 for no limit.
         us_per_kib: u64,
+    },
+    /// Packets between all members are lost. The loss ends with [`active_us`](super::Scenario::active_us) at the latest.
+    PacketLoss {
+        /// The probability of a loss, for each attempt to send a frame.
+        percent: u64,
+        /// How long.
+        for_us: u64,
     },
     /// One member of a cluster with a witness loses power while all others are reachable and up
     /// to date. The others must continue without it and have all acknowledged writes.
@@ -216,6 +224,36 @@ pub enum Fault {
         /// Determines the survivor, and which lost member returns later.
         pick: u64,
     },
+    /// Snapshots take as long as those of a large state, so that the members take turns.
+    SlowSnapshots {
+        /// A snapshot takes two heartbeat intervals, and up to this time.
+        delay_us_max: u64,
+        /// How long.
+        for_us: u64,
+    },
+    /// The state machines of a process finish no batch, as while a long read holds their state.
+    BlockedMachines {
+        /// The affected member.
+        member: u64,
+        /// How long.
+        for_us: u64,
+    },
+    /// Some batches and some jobs for snapshots are late, as when they wait for a thread.
+    SlowJobs {
+        /// One in this many jobs is late.
+        one_in: u64,
+        /// The longest delay.
+        delay_us_max: u64,
+        /// How long.
+        for_us: u64,
+    },
+    /// A state machine fails. A single member is then down, and a host continues with its other groups.
+    FailedMachine {
+        /// The affected member.
+        member: u64,
+        /// Time until the process is restarted.
+        for_us: u64,
+    },
     /// The operator requests a membership change, which may coincide with any fault.
     Change {
         /// The change.
@@ -234,7 +272,25 @@ pub enum Fault {
     },
 }
 
+impl PlannedFault {
+    /// How much longer the fault lasts, if it lasts `for_us` in all. It is 0 before the fault.
+    pub(crate) fn remaining_us(&self, for_us: u64, now_us: u64) -> u64 {
+        if now_us < self.at_us { 0 } else { (self.at_us + for_us).saturating_sub(now_us) }
+    }
+}
+
 impl Fault {
+    /// Whether it changes no state, and only delays the work or the frames that begin during its time.
+    pub(crate) fn is_delay(&self) -> bool {
+        matches!(
+            self,
+            Self::PacketLoss { .. }
+                | Self::SlowSnapshots { .. }
+                | Self::BlockedMachines { .. }
+                | Self::SlowJobs { .. }
+        )
+    }
+
     /// The target, if the fault has a target.
     pub(crate) fn target_mut(&mut self) -> Option<&mut Target> {
         match self {

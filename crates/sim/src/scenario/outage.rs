@@ -1,65 +1,87 @@
-//! The plan of an outage: faults that stay, and what the operator does meanwhile.
+//! The steps of an outage: faults that stay, and what the operator does meanwhile.
 
-use crate::plan::{MILLI, Plan, RequestedChange, Target};
 use crate::random::Random;
+use crate::scenario::{MILLI, RequestedChange, Scenario, Target};
 
 /// One step of an outage. The next step begins when the cluster has served after it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OutageStep {
+pub struct OutageStep {
     /// Whether the groups have had time to quiesce before the step.
-    pub(crate) follows_idle_time: bool,
-    pub(crate) target: Target,
-    pub(crate) kind: StepKind,
+    pub follows_idle_time: bool,
+    /// The affected member.
+    pub target: Target,
+    /// What happens.
+    pub kind: StepKind,
 }
 
+/// What happens in an [`OutageStep`].
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum StepKind {
-    /// Up to `count` members fail, beginning with the target. The others must serve without them.
+#[non_exhaustive]
+pub enum StepKind {
+    /// Members fail, beginning with the target. The others must serve without them.
     Fail {
+        /// Their fault.
         how: MemberFault,
+        /// Their number, if the cluster can spare so many.
         count: usize,
     },
-    /// Each batch of a disk takes about this time.
+    /// A disk is slow.
     SlowDisk {
+        /// Whether all members are affected.
         on_all: bool,
+        /// Each batch takes about this time.
         delay_us: u64,
     },
-    /// A state machine is blocked for this time, again and again.
+    /// A state machine is blocked again and again.
     SlowMachine {
+        /// Whether all members are affected.
         on_all: bool,
+        /// How long it is blocked each time.
         delay_us: u64,
     },
     /// All links lose packets.
     Loss {
+        /// The probability of a loss.
         percent: u64,
     },
+    /// A member loses power, and starts again.
     Restart,
     /// A dead member returns with an empty disk.
     ReplaceDisk,
     /// The operator changes the members, without `force`.
     Change(RequestedChange),
+    /// The operator requests a leadership transfer.
     Transfer,
 }
 
 /// A fault after which the cluster cannot rely on a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum MemberFault {
+#[non_exhaustive]
+pub enum MemberFault {
+    /// Its process is killed.
     Killed,
+    /// Its machine loses power.
     PowerCut,
+    /// Its process is stopped.
     Hangs,
     /// Its disk completes nothing.
     HungDisk,
     /// Its state machines finish no batch.
     HungMachine,
+    /// Its disk is full.
     FullDisk,
-    /// Its links to all members or to one member carry nothing, in one or both directions.
+    /// Some of its links carry nothing.
     CutLinks {
+        /// Whether the links to all members are cut, or only those to one member.
         to_all: bool,
+        /// Whether its own frames are lost.
         outbound: bool,
+        /// Whether the frames for it are lost.
         inbound: bool,
     },
-    /// Its frames take this much longer, in both directions.
+    /// Its frames are slow, in both directions.
     SlowLinks {
+        /// Their additional travel time.
         delay_us: u64,
     },
 }
@@ -71,9 +93,9 @@ impl MemberFault {
     }
 }
 
-impl Plan {
+impl Scenario {
     /// Draws an outage, and adapts the settings that would let a member catch up for hours in it.
-    pub(super) fn draw_outage(&mut self, random: &mut Random) -> Vec<OutageStep> {
+    pub(super) fn draw_outage(&mut self, random: &mut Random) {
         let steps: Vec<_> = (0..random.between(2, 7)).map(|_| self.draw_step(random)).collect();
         for step in &steps {
             match step.kind {
@@ -85,7 +107,7 @@ impl Plan {
                 _ => {}
             }
         }
-        steps
+        self.outage = steps;
     }
 
     fn widen_windows(&mut self) {

@@ -1,14 +1,21 @@
-//! Plans for two data members and a witness, which lose one member at a time.
+//! Scenarios for two data members and a witness, which lose one member at a time.
 
-use crate::plan::{Fault, Plan, PlannedFault, RequestedChange, Target};
-use crate::plan::{MILLI, SECOND};
 use crate::random::Random;
+use crate::scenario::{Fault, PlannedFault, RequestedChange, Scenario, Target};
+use crate::scenario::{MILLI, SECOND};
 
 /// After this time a running member has usually received all entries that it missed.
 pub(crate) const UP_TO_DATE_AFTER_US: u64 = 4 * SECOND;
 
-impl Plan {
-    /// Changes the plan to two data members and a witness, one of which loses power at a time.
+impl Scenario {
+    /// Whether the scenario checks the loss of single members, which requires that all others work.
+    pub(crate) fn loses_one_at_a_time(&self) -> bool {
+        let is_single_loss =
+            |planned: &PlannedFault| matches!(planned.fault, Fault::LoseOneBesideWitness { .. });
+        self.faults.iter().any(is_single_loss)
+    }
+
+    /// Changes the scenario to two data members and a witness, one of which loses power at a time.
     /// Connections are slow, so that an entry reaches the other data member later than its
     /// position reaches the witness.
     pub(super) fn lose_one_at_a_time(&mut self, random: &mut Random) {

@@ -1,44 +1,30 @@
-//! Draws the plan of a seed. Regression tests, also those of users, rely on these plans, so they never
-//! change. Campaigns use the drawing in `mix.rs`.
+//! Draws the settings of a scenario, and single faults. `mix.rs` combines them.
 
-use crate::plan::distance::Distance;
-use crate::plan::{Fault, Plan, PlannedFault, RequestedChange, Target};
-use crate::plan::{MILLI, SECOND};
 use crate::random::Random;
+use crate::scenario::{Fault, RequestedChange, Scenario, Target};
+use crate::scenario::{MILLI, SECOND};
 
 /// Number of fault kinds. A seed enables or disables each kind as a whole: simulations with a
 /// few kinds reach further states than simulations with a little of each.
 pub(super) const KINDS: u64 = 25;
 
-impl Plan {
-    /// Draws the plan of `seed`, which is the same in every release. Some kinds of faults occur only in a
-    /// range of seeds; [`Scenario::draw`](crate::Scenario::draw) combines all kinds.
-    pub fn draw(seed: u64) -> Self {
-        Self::draw_with_distance(seed).0
-    }
-
-    fn draw_with_distance(seed: u64) -> (Self, Distance) {
-        let mut random = Random::new(seed);
-        let random = &mut random;
-        let mut plan = Self::draw_settings(seed, random);
+impl Scenario {
+    /// A scenario with the drawn settings of `seed`, but without faults. Tests add their own.
+    ///
+    /// Its options are never the default ones. From [`Self::FIRST_DISTANT_SEED`] on, its members are far apart.
+    pub fn without_faults(seed: u64) -> Self {
+        let random = &mut Random::new(seed);
+        let mut scenario = Self::draw_settings(seed, random);
         if seed >= Self::FIRST_DISTANT_SEED {
-            let latency_spread_us = plan.draw_distance(random);
-            plan.draw_faults(random);
-            let losses = plan.draw_link_faults(random);
-            return (plan, Distance { latency_spread_us, losses });
+            scenario.draw_distance(random);
         }
-        plan.draw_faults(random);
-        if seed % 16 == 15 {
-            plan.lose_one_at_a_time(random);
-        }
-        (plan, Distance::default())
+        scenario
     }
 
-    /// A plan without faults.
     pub(super) fn draw_settings(seed: u64, random: &mut Random) -> Self {
         let members = *random.pick(&[3, 3, 3, 3, 3, 5, 5, 4, 2, 1]).expect("not empty");
         let election_timeout_us = random.between(150, 600) * MILLI;
-        let mut plan = Self {
+        let mut scenario = Self {
             seed,
             members,
             clients: random.between(2, 6),
@@ -59,6 +45,7 @@ impl Plan {
             message_bytes_max: *random.pick(&[100, 2_000, 1 << 20]).expect("not empty"),
             pending_bytes_max: *random.pick(&[1_500, 64 << 20, 64 << 20]).expect("not empty"),
             latency_us: random.between(50, 2 * MILLI),
+            latency_spread_us: 0,
             latency_jitter_us: random.between(50, 10 * MILLI),
             disk_us_max: *random.pick(&[300, 2_000, 15_000]).expect("not empty"),
             snapshot_every_entries: *random.pick(&[20, 60, 200, 1_000]).expect("not empty"),
@@ -71,45 +58,34 @@ impl Plan {
             loses_disks: false,
             asks_leader: false,
             faults: Vec::new(),
+            has_default_options: false,
+            outage: Vec::new(),
+            host_settings: None,
             sabotage: None,
             unchecked: Vec::new(),
         };
-        if plan.quiesce_after_us.is_some() {
+        if scenario.quiesce_after_us.is_some() {
             // Members refuse to start without them in this configuration.
-            (plan.pre_vote, plan.check_quorum) = (true, true);
+            (scenario.pre_vote, scenario.check_quorum) = (true, true);
         }
         let eighths = if seed.is_multiple_of(4) { 6 } else { 1 };
-        plan.reserve_bytes = plan.segment_bytes / 8 * eighths;
+        scenario.reserve_bytes = scenario.segment_bytes / 8 * eighths;
         // One simulation in four uses leases, some of them with large clock drift.
         if random.chance(1, 4) {
-            plan.lease_drift_ppm = Some(*random.pick(&[200, 20_000, 250_000]).expect("not empty"));
+            scenario.lease_drift_ppm =
+                Some(*random.pick(&[200, 20_000, 250_000]).expect("not empty"));
         }
-        plan.clock_rates_ppm = (0..members).map(|_| plan.draw_clock_rate(random)).collect();
-        plan
+        scenario.clock_rates_ppm = (0..members).map(|_| scenario.draw_clock_rate(random)).collect();
+        scenario
     }
 
-    /// A clock rate within the bounds of this plan.
+    /// A clock rate within the bounds of this scenario.
     pub(super) fn draw_clock_rate(&self, random: &mut Random) -> u64 {
         let bound = self.lease_drift_ppm.map_or(1_000, u64::from);
         match random.below(4) {
             0 => SECOND - bound,
             1 => SECOND + bound,
             _ => SECOND - bound + random.below(2 * bound + 1),
-        }
-    }
-
-    fn draw_faults(&mut self, random: &mut Random) {
-        let kinds: Vec<u64> = (0..KINDS).filter(|_| random.chance(2, 5)).collect();
-        let pause_us_max = random.between(200, 3_000) * MILLI;
-        let mut at_us = random.between(0, 2 * SECOND);
-        while at_us < self.active_us {
-            if let Some(&kind) = random.pick(&kinds) {
-                let fault =
-                    self.draw_fault(kind, random.between(MILLI, self.active_us / 3), random);
-                self.loses_disks |= fault.loses_disk();
-                self.faults.push(PlannedFault { at_us, fault });
-            }
-            at_us += random.between(MILLI, pause_us_max);
         }
     }
 
@@ -172,13 +148,6 @@ impl Plan {
             23 if random.chance(1, 6) => Fault::LoseQuorum { pick: random.draw() },
             _ => Fault::FailSync { target },
         }
-    }
-}
-
-impl Distance {
-    /// The distance of `seed`. There is none below [`Plan::FIRST_DISTANT_SEED`].
-    pub fn of(seed: u64) -> Self {
-        Plan::draw_with_distance(seed).1
     }
 }
 
