@@ -6,7 +6,6 @@ use std::hash::{BuildHasher, RandomState};
 use std::num::NonZeroU32;
 use std::process::Command;
 
-/// The page that lists the open failures.
 const MANUAL: &str = "docs/contributors/simulation.md";
 /// A random search begins below this seed. From 700,000,000 on, each range always has one kind of run.
 const FIRST_SEED_MAX: u64 = 690_000_000;
@@ -28,7 +27,7 @@ pub(crate) fn search(
         "the first seed is {first}; repeat the search with: cargo xtask seeds {minutes} {first}"
     );
     let seconds = 60 * u64::from(minutes.get());
-    run(workspace, &[&first.to_string(), &seconds.to_string(), MANUAL])
+    run(workspace, &[&first.to_string(), &seconds.to_string()])
 }
 
 /// Prints the events of one seed of the typed state machine.
@@ -46,8 +45,6 @@ fn run(workspace: &Workspace, arguments: &[&str]) -> Result<Findings, Failure> {
     if cargo.args(arguments).current_dir(workspace.path("")).status()?.success() {
         Ok(Findings::new())
     } else {
-        Ok(vec![format!(
-            "the build or a simulation has failed; {MANUAL} says how to find the cause"
-        )])
+        Ok(vec![format!("the build or the search has failed; {MANUAL} says how to find the cause")])
     }
 }

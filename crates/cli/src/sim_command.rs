@@ -228,9 +228,9 @@ fn run_campaign(arguments: &SimArguments) -> Result<bool, Failure> {
     };
     match tell(&verdict, &missing, arguments, began) {
         // The exit code still contains the result.
-        Ok(()) | Err(Failure::OutputClosed) => {
-            Ok(verdict.failures.is_empty() && missing.is_empty())
-        }
+        Ok(()) | Err(Failure::OutputClosed) => Ok(verdict.failures.is_empty()
+            && missing.is_empty()
+            && verdict.report.exceeded().is_empty()),
         Err(failure) => Err(failure),
     }
 }
@@ -255,10 +255,15 @@ fn tell(
             print(&format!("  smaller: {command} --shrink\n"))?;
         }
     }
+    for (seed, allowance) in &verdict.forgiven {
+        let (statement, command) = (allowance.statement(), arguments.command(*seed));
+        print(&format!("\nseed {seed} is forgiven: {statement}\n  repeat:  {command}\n"))?;
+    }
     for situation in missing {
         print(&format!("\nnever occurred: {}\n", situation.text()))?;
     }
     let summary = match (verdict.failures.len(), missing.len()) {
+        (0, 0) if !verdict.report.exceeded().is_empty() => "too many were forgiven".to_owned(),
         (0, 0) => "no failures".to_owned(),
         (0, missing) => format!("{missing} required situations never occurred"),
         (failed, _) => format!("{failed} failed"),

@@ -1,5 +1,6 @@
 //! Runs many simulations in parallel.
 
+use crate::allowance::Allowance;
 use crate::property::Failure;
 use crate::report::RunReport;
 use crate::scenario::Scenario;
@@ -55,14 +56,32 @@ pub struct Verdict {
     pub report: RunReport,
     /// The seeds that failed, in order, with the failure of each.
     pub failures: Vec<(u64, Failure)>,
+    /// The seeds that missed a deadline, in order, each with the allowance that forgave it.
+    pub forgiven: Vec<(u64, Allowance)>,
     /// Situations that a campaign of this size requires and that never occurred.
     pub missing: Vec<Situation>,
 }
 
 impl Verdict {
-    /// Whether no simulation failed and no situation is missing.
+    /// Adds the outcome of one more seed.
+    pub fn add(&mut self, seed: u64, outcome: Outcome) {
+        self.report.add(&outcome.report);
+        if let Some(failure) = outcome.failure {
+            let position = self.failures.partition_point(|(other, _)| *other < seed);
+            self.failures.insert(position, (seed, failure));
+        }
+
+        for &allowance in Allowance::ALL {
+            if allowance.one_in().is_some() && outcome.report.uses_of(allowance) > 0 {
+                self.forgiven.push((seed, allowance));
+                self.forgiven.sort_unstable();
+            }
+        }
+    }
+
+    /// Whether no simulation failed, no situation is missing, and no allowance has [exceeded](RunReport::exceeded) its rate.
     pub fn is_good(&self) -> bool {
-        self.failures.is_empty() && self.missing.is_empty()
+        self.failures.is_empty() && self.missing.is_empty() && self.report.exceeded().is_empty()
     }
 }
 
@@ -93,8 +112,7 @@ impl Campaign {
                 let mut ended = ended.lock().unwrap_or_else(PoisonError::into_inner);
                 let (done, verdict) = &mut *ended;
                 *done += 1;
-                verdict.report.add(&outcome.report);
-                verdict.failures.extend(outcome.failure.map(|failure| (seed, failure)));
+                verdict.add(seed, outcome);
                 let failed = verdict.failures.len() as u64;
                 on_progress(Progress { done: *done, of: self.seeds, failed });
             }
@@ -106,7 +124,6 @@ impl Campaign {
             work();
         });
         let (_, mut verdict) = ended.into_inner().unwrap_or_else(PoisonError::into_inner);
-        verdict.failures.sort_by_key(|(seed, _)| *seed);
         // Some situations need other options than the default ones, such as reads by lease.
         if self.seeds >= WORLDS_TO_MEET_ALL && !DEFAULT_OPTIONS_SEEDS.contains(&self.from) {
             verdict.missing = verdict.report.missing();

@@ -57,6 +57,7 @@
 //!
 //! - A [`RunReport`] counts each [`Situation`] that occurred. A campaign of a thousand simulations
 //!   fails if a required situation never occurred.
+//! - It also counts each [`Allowance`], which is an exception to the progress that a run owes.
 //! - [`Sabotage`](scenario::Sabotage) breaks the simulated environment on purpose, to show that the checks
 //!   detect it.
 //!
@@ -73,12 +74,14 @@
 //!
 //! | folder | content |
 //! |---|---|
+//! | `majority/`, `outage/` | The checks under faults that last. |
 //! | `checks/` | The last phases of a run, and the checks of the final state. |
 //! | `faults/` | The injection of each fault, and its end. |
 //! | `system/` | Delivers events to the processes, and passes on their actions. |
 //! | `operator/` | Membership changes, joins, new addresses, the recovery from a lost quorum, and the groups of hosts. |
 //! | `clients/` | All other requests, the checks of their answers, and the history. |
 //! | `neighbours/`, `standalone/` | Separate runs with copies and empty members, and the processes that these runs and rehearsals use. |
+//! | `progress/` | What a run owes, and its deadlines. |
 //! | `cluster/` | The members with their processes, disks and links. |
 //! | `invariants/` | The checks after each step, and the global state that they need. |
 //! | `engine/` | Virtual time, the event queue, connections and the trace. |
@@ -89,6 +92,7 @@
 
 #![forbid(unsafe_code)]
 
+mod allowance;
 mod application;
 mod campaign;
 mod checks;
@@ -107,6 +111,7 @@ mod neighbours;
 mod observer;
 mod operator;
 mod outage;
+mod progress;
 mod property;
 pub mod random;
 pub mod register;
@@ -122,6 +127,7 @@ mod typed;
 mod workload;
 mod world;
 
+pub use allowance::{Allowance, AllowanceKind};
 pub use application::{AskResult, Host};
 pub use campaign::{Campaign, Progress, Verdict};
 pub use property::{Failure, Property};

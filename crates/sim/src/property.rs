@@ -54,7 +54,7 @@ pub enum Property {
     ReadIsFresh,
     /// Client histories are linearizable.
     Linearizable,
-    /// After the last fault the cluster recovers within a bounded time.
+    /// A healthy majority serves in time, and the whole cluster recovers after the last fault.
     Liveness,
     /// All members end in the same state.
     SameState,
@@ -123,6 +123,9 @@ pub(crate) type Violated = Arc<OnceLock<Property>>;
 
 /// The result of a check.
 pub(crate) type Check = Result<(), Breach>;
+
+/// Whether a condition holds. If not, the error says what the run waits for. It fails the run only after a deadline.
+pub(crate) type Condition = Result<(), Breach>;
 
 /// A [`Failure`] without its time.
 #[derive(Debug)]

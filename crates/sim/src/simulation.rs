@@ -4,6 +4,7 @@
 //! It is single-threaded and never blocks. Each round takes the next event from the queue, and passes it to
 //! the part that handles it.
 
+use crate::allowance::Allowance;
 use crate::checks::final_state::check_final_state;
 use crate::checks::{FinalChecks, stop_clients};
 use crate::clients::Clients;
@@ -17,6 +18,7 @@ use crate::majority::HealthyMajority;
 use crate::observer::{Observation, Observer};
 use crate::operator::Operator;
 use crate::outage::Outage;
+use crate::progress::excuses::excuse;
 use crate::property::{Breach, Failure, Property, Violated};
 use crate::random::Random;
 use crate::report::RunReport;
@@ -124,6 +126,7 @@ impl<'a> Simulation<'a> {
             cluster.observe_changes();
             cluster.observe(Observation::Failed(failure));
         }
+        cluster.report.count_progress(cluster.scenario.has_default_options, &cluster.allowances);
         cluster.report.virtual_us = cluster.now;
         cluster.report.operations = clients.operation_count() as u64;
         Outcome { report: cluster.report, trace: cluster.trace.digest.value(), failure }
@@ -139,11 +142,31 @@ impl<'a> Simulation<'a> {
             Stall::Run.unless(self.system.cluster.report.events <= EVENTS_MAX, || {
                 format!("it has more than {EVENTS_MAX} events")
             })?;
-            self.process_event(event)?;
+            if let Err(breach) = self.process_event(event) {
+                let allowance = self.forgive(breach)?;
+                let System { cluster, clients, .. } = &mut self.system;
+                if cluster.phase != Phase::Outage || allowance == Allowance::MissedPromotion {
+                    // The members will not agree, but what they have answered must be right.
+                    return clients.check_histories(cluster);
+                }
+                self.outage.cancel();
+                cluster.after(0, FaultEvent::EndFaults);
+            }
             self.system.cluster.observe_changes();
             self.faults.after_event(&self.system.cluster);
         }
         check_final_state(&mut self.system)
+    }
+
+    /// The allowance that forgives `breach`. Without one, the run fails.
+    fn forgive(&mut self, breach: Breach) -> Result<Allowance, Breach> {
+        let cluster = &mut self.system.cluster;
+        let Some(allowance) = breach.stall.and_then(|stall| excuse(cluster, stall)) else {
+            return Err(breach);
+        };
+        cluster.log(|| format!("FORGIVEN: {}\n  {}", breach.detail, allowance.statement()));
+        cluster.allow(allowance);
+        Ok(allowance)
     }
 
     fn begin(&mut self) -> Result<(), Breach> {
@@ -175,20 +198,7 @@ impl<'a> Simulation<'a> {
             }
             SimEvent::Socket(event) => system.clients.on_socket(&mut system.cluster, event),
             SimEvent::Operator(event) => system.operator.on_event(&mut system.cluster, &event),
-            SimEvent::Fault(FaultEvent::EndFaults) if self.majority.is_planned(&system.cluster) => {
-                self.majority.advance(system)
-            }
-            SimEvent::Fault(event @ FaultEvent::EndFaults) => {
-                self.faults.on_event(system, event)?;
-                let cluster = &mut system.cluster;
-                if self.outage.is_planned(cluster) {
-                    let pause_us = cluster.random.below(NO_FAULTS_US);
-                    cluster.after(pause_us, SimEvent::Outage);
-                } else {
-                    cluster.after(NO_FAULTS_US, SimEvent::StopClients);
-                }
-                Ok(())
-            }
+            SimEvent::Fault(FaultEvent::EndFaults) => self.end_faults(),
             SimEvent::BackUp => {
                 system.operator.backups.on_timer(&mut system.cluster, system.clients.workloads())
             }
@@ -201,5 +211,30 @@ impl<'a> Simulation<'a> {
             }
             SimEvent::CheckConvergence => self.final_checks.check_convergence(system),
         }
+    }
+
+    /// The random faults or the lasting ones have ended. Begins the next part of the run.
+    fn end_faults(&mut self) -> Result<(), Breach> {
+        let system = &mut self.system;
+        let cluster = &system.cluster;
+        let were_random = cluster.phase == Phase::Faults;
+        if were_random && cluster.has_spoiled_state {
+            cluster.allow(Allowance::ChangedState);
+            self.outage.cancel();
+        } else if were_random && cluster.scenario.has_default_options {
+            return self.majority.advance(system);
+        } else if were_random && !self.outage.is_planned() {
+            cluster.allow(Allowance::NoLastingFaults);
+        }
+
+        self.faults.on_event(system, FaultEvent::EndFaults)?;
+        let cluster = &mut system.cluster;
+        if self.outage.is_planned() {
+            let pause_us = cluster.random.below(NO_FAULTS_US);
+            cluster.after(pause_us, SimEvent::Outage);
+        } else {
+            cluster.after(NO_FAULTS_US, SimEvent::StopClients);
+        }
+        Ok(())
     }
 }

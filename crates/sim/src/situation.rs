@@ -176,5 +176,6 @@ situations! {
     OldHostsServed: "old hosts with a majority served beside restored hosts", OnHosts;
     GroupImported: "restored hosts imported a group", OnHosts;
     CopyRecovered: "hosts recovered a group from copies of their disks", OnHosts;
+    ServedUnderFaults: "a group had to serve while faults lasted, and did so in time", Never;
     ProbeServed: "a request was served under lasting faults", Never;
 }

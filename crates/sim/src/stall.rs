@@ -26,13 +26,6 @@ stalls! {
     Majority: "A healthy majority does not serve in time",
     Promotion: "A learner is promoted while it is far behind",
     Service: "A group does not serve under lasting faults",
-    DistantWinner: "A member behind slow links wins each election against slow disks",
-    TinyWindow: "A host with a tiny window does not catch up under packet loss",
-    Backlog: "Retries keep a tiny window to distant hosts full",
-    ShortTerms: "Two hosts with slow disks keep no leader under packet loss",
-    MissedPromotion: "A re-admitted member misses its promotion while another disk is lost",
-    WrongGuess: "Leaders step down in vain beside a failed voter and a slow disk",
-    HungLeaderAgain: "A typed client returns to a hung leader from another hung member",
     Leaders: "The leader changes again and again",
     HandOver: "A leader hands over to a member that cannot lead",
     DeadQuorum: "A change has made a group depend on a dead member",
@@ -58,6 +51,25 @@ stalls! {
 }
 
 impl Stall {
+    /// Whether a group or an operation has only missed its deadline. No other kind can be forgiven.
+    pub(crate) fn is_delay(self) -> bool {
+        use Stall::{
+            Address, Agreement, Change, Leaders, Majority, Move, Readmission, Service, Transfer,
+        };
+        matches!(
+            self,
+            Majority
+                | Service
+                | Leaders
+                | Transfer
+                | Change
+                | Address
+                | Move
+                | Readmission
+                | Agreement
+        )
+    }
+
     /// A violation of this kind.
     pub(crate) fn because(self, why: impl Display) -> Breach {
         Breach { property: Property::Liveness, stall: Some(self), detail: why.to_string() }

@@ -139,7 +139,7 @@ fn fit_to_any_app(scenario: &mut Scenario) {
     // The whole state is checked after each command, so the time grows with the square of their number.
     scenario.think_us_max =
         scenario.think_us_max.max(2 * scenario.active_us * scenario.clients / COMMANDS);
-    // It limits the time until the next write, which depends on the callers and their commands here.
+    // See `Allowance::LargeCommands`.
     scenario.unchecked.extend([Property::SurvivesOneLoss]);
     // Commands of any size must fit.
     scenario.pending_bytes_max = scenario.pending_bytes_max.max(64 << 20);

@@ -20,19 +20,14 @@ fn main() -> Result<ExitCode, Box<dyn Error>> {
                 .failure
                 .is_none()
         }
-        [first, seconds, manual] => {
-            let manual = std::fs::read_to_string(manual)?;
+        [first, seconds] => {
             let duration = Duration::from_secs(seconds.parse()?);
             let began = std::time::Instant::now();
             let findings = search(first.parse()?, &|_| began.elapsed() < duration);
             println!("{findings}");
-            let unexpected = findings.unexpected_kinds(&manual);
-            for kind in &unexpected {
-                println!("not listed as open: {kind}");
-            }
-            unexpected.is_empty()
+            findings.is_good()
         }
-        _ => return Err("usage: seeds SEED | seeds FIRST_SEED SECONDS MANUAL".into()),
+        _ => return Err("usage: seeds SEED | seeds FIRST_SEED SECONDS".into()),
     };
     Ok(if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -1,14 +1,11 @@
 //! Tries new seeds with all three kinds of campaign, and sorts the failures by their kinds.
 
-use driftless_sim::{Failure, Property, Scenario};
+use driftless_sim::{Allowance, Failure, Outcome, RunReport, Scenario, Verdict};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::num::NonZeroUsize;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-/// The section of the manual that lists the known kinds of failures.
-const OPEN_HEADING: &str = "\n## Open failures\n";
 
 /// The kind of cluster that a seed simulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -28,14 +25,13 @@ impl Subject {
         }
     }
 
-    fn run(self, seed: u64) -> Option<Failure> {
+    fn run(self, seed: u64) -> Outcome {
         let scenario = Scenario::draw(seed);
-        let outcome = match self {
+        match self {
             Self::Members => crate::run(scenario, None, None),
             Self::Hosts => crate::run_bank(scenario.on_hosts(), None),
             Self::Typed => crate::run_bank(scenario, None),
-        };
-        outcome.failure
+        }
     }
 
     /// The command that repeats a run, without its seed.
@@ -48,13 +44,10 @@ impl Subject {
     }
 }
 
-/// The result of a search.
+/// The result of a search. Each subject has its own verdict, so that the many runs of members do not dilute a rate of
+/// the few runs of hosts.
 #[derive(Debug, Default)]
-pub struct Findings {
-    runs: BTreeMap<Subject, u64>,
-    /// The failures of each kind, by their seeds.
-    failures: BTreeMap<String, BTreeMap<u64, Failure>>,
-}
+pub struct Findings(BTreeMap<Subject, Verdict>);
 
 /// Runs the seeds from `first` on, on all cores, for as long as `continues` returns true for the next seed.
 pub fn search(first: u64, continues: &(dyn Fn(u64) -> bool + Sync)) -> Findings {
@@ -63,8 +56,12 @@ pub fn search(first: u64, continues: &(dyn Fn(u64) -> bool + Sync)) -> Findings 
     let work = || {
         let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
         for seed in seeds.take_while(|seed| continues(*seed)) {
-            let failure = Subject::of(seed).run(seed);
-            findings.lock().expect("a run catches its panics").add(seed, failure);
+            let outcome = Subject::of(seed).run(seed);
+            // A search is long, so the causes can be examined while it continues.
+            if let Some(failure) = &outcome.failure {
+                eprintln!("seed {seed} fails: {}", failure.kind());
+            }
+            findings.lock().expect("a run catches its panics").add(seed, outcome);
         }
     };
     std::thread::scope(|scope| {
@@ -76,47 +73,69 @@ pub fn search(first: u64, continues: &(dyn Fn(u64) -> bool + Sync)) -> Findings 
 }
 
 impl Findings {
-    fn add(&mut self, seed: u64, failure: Option<Failure>) {
-        *self.runs.entry(Subject::of(seed)).or_default() += 1;
-        if let Some(failure) = failure {
-            self.failures.entry(failure.kind()).or_default().insert(seed, failure);
-        }
+    fn add(&mut self, seed: u64, outcome: Outcome) {
+        self.0.entry(Subject::of(seed)).or_default().add(seed, outcome);
     }
 
-    /// The kinds that fail the search: all except the failures of progress that `manual` lists as open.
-    pub fn unexpected_kinds(&self, manual: &str) -> Vec<&str> {
-        let rest = manual.split_once(OPEN_HEADING).map_or("", |(_, rest)| rest);
-        let section = rest.split_once("\n#").map_or(rest, |(section, _)| section);
-        let mut unexpected = Vec::new();
-        for (kind, failures) in &self.failures {
-            let is_of_progress = failures.values().all(|it| it.property == Property::Liveness);
-            if !is_of_progress || !section.contains(&format!("| {kind} |")) {
-                unexpected.push(kind.as_str());
-            }
-        }
-        unexpected
+    /// Whether no run has failed, and no allowance has exceeded its rate.
+    pub fn is_good(&self) -> bool {
+        self.0.values().all(Verdict::is_good)
     }
-}
 
-impl fmt::Display for Findings {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (kind, failures) in &self.failures {
+    fn write_forgiven(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut by_allowance: BTreeMap<Allowance, Vec<u64>> = BTreeMap::new();
+        for &(seed, allowance) in self.0.values().flat_map(|verdict| &verdict.forgiven) {
+            by_allowance.entry(allowance).or_default().push(seed);
+        }
+
+        for (allowance, seeds) in by_allowance {
+            let is_exceeded =
+                self.0.values().any(|verdict| verdict.report.exceeded().contains(&allowance));
+            let label = if is_exceeded { "forgiven TOO OFTEN" } else { "forgiven" };
+            writeln!(f, "{label} ({}): {}", seeds.len(), allowance.statement())?;
+            write_commands(f, seeds)?;
+            writeln!(f)?;
+        }
+        Ok(())
+    }
+
+    fn write_failures(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut by_kind: BTreeMap<String, BTreeMap<u64, &Failure>> = BTreeMap::new();
+        for (seed, failure) in self.0.values().flat_map(|verdict| &verdict.failures) {
+            by_kind.entry(failure.kind()).or_default().insert(*seed, failure);
+        }
+
+        for (kind, failures) in by_kind {
             writeln!(f, "{kind} ({}):", failures.len())?;
-            for seed in failures.keys() {
-                writeln!(f, "  {} {seed}", Subject::of(*seed).command())?;
-            }
+            write_commands(f, failures.keys().copied())?;
             if let Some((seed, failure)) = failures.first_key_value() {
                 writeln!(f, "seed {seed}: {failure}\n")?;
             }
         }
-        let runs = |subject| self.runs.get(&subject).copied().unwrap_or(0);
+        Ok(())
+    }
+}
+
+fn write_commands(f: &mut fmt::Formatter<'_>, seeds: impl IntoIterator<Item = u64>) -> fmt::Result {
+    seeds.into_iter().try_for_each(|seed| writeln!(f, "  {} {seed}", Subject::of(seed).command()))
+}
+
+impl fmt::Display for Findings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut total = RunReport::default();
+        self.0.values().for_each(|verdict| total.add(&verdict.report));
+        writeln!(f, "{}", total.progress())?;
+        self.write_forgiven(f)?;
+        self.write_failures(f)?;
+
+        let runs = |subject| self.0.get(&subject).map_or(0, |verdict| verdict.report.worlds);
         write!(
             f,
             "{} seeds of members, {} of hosts and {} of a typed state machine: {} failed",
             runs(Subject::Members),
             runs(Subject::Hosts),
             runs(Subject::Typed),
-            self.failures.values().map(BTreeMap::len).sum::<usize>()
+            self.0.values().map(|verdict| verdict.failures.len()).sum::<usize>()
         )
     }
 }
@@ -124,42 +143,26 @@ impl fmt::Display for Findings {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use driftless_sim::Stall;
-
-    const MOVE: &str = "A move does not end";
-
-    fn findings(failures: &[(Property, Option<Stall>)]) -> Findings {
-        let mut findings = Findings::default();
-        for (seed, &(property, stall)) in (2..).zip(failures) {
-            findings.add(
-                seed,
-                Some(Failure { property, stall, at_us: 0, detail: format!("group {seed}") }),
-            );
-        }
-        findings
-    }
-
-    #[test]
-    fn only_a_listed_failure_of_progress_is_expected() {
-        let other = "A re-admission does not end";
-        let unsafe_kind = "ElectionSafety is violated";
-        let found = findings(&[
-            (Property::Liveness, Some(Stall::Move)),
-            (Property::Liveness, Some(Stall::Readmission)),
-            (Property::ElectionSafety, None),
-        ]);
-        let manual =
-            format!("| {other} |{OPEN_HEADING}| {MOVE} |\n| {unsafe_kind} |\n## Next\n| {other} |");
-        assert_eq!(found.unexpected_kinds(&manual), [other, unsafe_kind]);
-        assert_eq!(found.unexpected_kinds("").len(), 3);
-    }
+    use driftless_sim::{Property, Stall};
 
     #[test]
     fn failures_of_one_kind_stand_together_with_their_commands() {
-        let text = findings(&[(Property::Liveness, Some(Stall::Move)); 2]).to_string();
-        let expected = format!(
-            "{MOVE} (2):\n  driftless sim --hosts --seed 2\n  cargo xtask seeds --typed 3\n"
-        );
-        assert!(text.starts_with(&expected), "{text}");
+        let mut findings = Findings::default();
+        for seed in [2, 3] {
+            let failure = Failure {
+                property: Property::Liveness,
+                stall: Some(Stall::Move),
+                at_us: 0,
+                detail: format!("group {seed}"),
+            };
+            let outcome =
+                Outcome { report: RunReport::default(), trace: 0, failure: Some(failure) };
+            findings.add(seed, outcome);
+        }
+
+        let text = findings.to_string();
+        let expected = "A move does not end (2):\n  driftless sim --hosts --seed 2\n  cargo xtask seeds --typed 3\n";
+        assert!(text.contains(expected), "{text}");
+        assert!(!findings.is_good());
     }
 }

@@ -1,20 +1,17 @@
 //! Decides whether the groups of hosts have recovered from all faults.
 
-use crate::checks::{Condition, NEW_GROUPS};
+use crate::checks::NEW_GROUPS;
 use crate::cluster::Cluster;
 use crate::describe::{describe_node, list};
 use crate::engine::clock::WorldTime;
 use crate::operator::Operator;
-use crate::property::Breach;
-use crate::scenario::Scenario;
+use crate::progress::deadline;
+use crate::property::{Breach, Condition};
 use crate::stall::Stall;
 use crate::system::System;
 use driftless_host::{GroupRecord, host_of};
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeSet;
-
-/// A new group starts within this many election timeouts, which is less than the pause before a retry.
-const START_TIMEOUTS: u64 = 7;
 
 /// Whether each host runs exactly the members that the metadata group names, all moves have ended, and all
 /// members have applied the whole log of their group. A cluster of single members has no such groups.
@@ -98,15 +95,9 @@ pub(super) fn check_new_groups(
             format!("group {} is not ready.{}", group.0, describe_group(cluster, group))
         }));
     }
-    // With a low limit, a new group can wait behind others.
-    let may_wait = cluster.scenario.host_settings.is_some_and(|settings| settings.waking_max <= 8);
-    let is_late = cluster.now - created_at > START_TIMEOUTS * longest_timeout_us(&cluster.scenario);
-    if is_late && !may_wait { started.map(Ok) } else { Ok(started) }
-}
 
-/// With leases, some processes are started with twice the election timeout of the scenario.
-pub(super) fn longest_timeout_us(scenario: &Scenario) -> u64 {
-    scenario.election_timeout_us * if scenario.lease_drift_ppm.is_some() { 2 } else { 1 }
+    let is_late = cluster.now - created_at > deadline::new_group_us(&cluster.scenario);
+    if is_late { started.map(Ok) } else { Ok(started) }
 }
 
 /// The state of each member of a group, for a failure report.

@@ -1,11 +1,12 @@
 //! The last phase of hosts. Groups without clients must cost nothing, and still survive the loss of a host.
 
-use crate::checks::hosted_groups::{describe_group, longest_timeout_us};
-use crate::checks::{Condition, converged};
+use crate::checks::converged;
+use crate::checks::hosted_groups::describe_group;
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::Phase;
-use crate::property::Breach;
+use crate::progress::deadline;
+use crate::property::{Breach, Condition};
 use crate::situation::Situation;
 use crate::stall::Stall;
 use crate::system::System;
@@ -15,11 +16,6 @@ use driftless_node::raft::{NodeId, Raft, Role};
 
 /// No member may work for this many election timeouts, which is longer than any pause before a retry.
 const QUIET_TIMEOUTS: u64 = 20;
-/// The first groups elect their leaders within this many election timeouts after the loss of a host.
-const FAILOVER_TIMEOUTS: u64 = 8;
-/// Two voters split their votes if their timers end within the time of one message. Between distant hosts, about every
-/// sixth election does, so they get this many further timeouts.
-const SPLIT_VOTE_TIMEOUTS: u64 = 8;
 /// With fewer groups, the spread of their leaders is a matter of chance.
 const SPREAD_GROUPS_MIN: usize = 40;
 /// The host that is cut off.
@@ -45,7 +41,10 @@ impl IdleStage {
         let condition = self.condition(system);
         let cluster = &mut system.cluster;
         if let Err(why) = condition {
-            let is_late = matches!(*self, Self::FailingOver(since) if cluster.now - since > failover_us(cluster));
+            let is_late = match *self {
+                Self::FailingOver(since) => cluster.now - since > deadline::failover_us(cluster),
+                _ => false,
+            };
             return if is_late { Err(why) } else { Ok(Err(why)) };
         }
         cluster.log(|| format!("the stage {self:?} has ended"));
@@ -140,15 +139,6 @@ fn resources_freed(cluster: &Cluster<'_>) -> Condition {
 fn slot_of_snapshot(file_name: &str) -> Option<Slot> {
     let digits = file_name.strip_prefix("snapshots/")?.get(..16)?;
     u64::from_str_radix(digits, 16).ok().map(Slot)
-}
-
-/// The time in which all groups must elect leaders. A host wakes only a limited number of them at once.
-fn failover_us(cluster: &Cluster<'_>) -> u64 {
-    let waking_max = cluster.scenario.host_settings.map_or(1, |settings| settings.waking_max);
-    let waves = (cluster.workload_groups().len() / waking_max) as u64;
-    let is_distant = cluster.scenario.latency_us > cluster.scenario.election_timeout_us / 50;
-    let split_votes = if is_distant { SPLIT_VOTE_TIMEOUTS } else { 0 };
-    (FAILOVER_TIMEOUTS + split_votes + waves) * longest_timeout_us(&cluster.scenario)
 }
 
 fn failed_over(cluster: &Cluster<'_>) -> Condition {

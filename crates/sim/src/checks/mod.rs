@@ -5,20 +5,18 @@ mod convergence;
 pub(crate) mod final_state;
 pub(crate) mod hosted_groups;
 mod idle_groups;
-pub(crate) mod open_failures;
-pub(crate) mod service;
 
 use crate::checks::convergence::{describe_members, has_converged, has_settled_comparisons};
 use crate::checks::hosted_groups::{check_new_groups, hosted_groups_converged};
 use crate::checks::idle_groups::IdleStage;
-use crate::checks::open_failures::agreement_stall;
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{Phase, SimEvent};
 use crate::observer::EventKind;
 use crate::operator::group_recovery::GroupRecovery;
 use crate::operator::procedures::Procedure;
-use crate::property::Breach;
+use crate::progress::deadline;
+use crate::property::{Breach, Condition};
 use crate::situation::Situation;
 use crate::stall::Stall;
 use crate::system::System;
@@ -33,9 +31,6 @@ const FINAL_GROUPS_MAX: usize = 16;
 
 /// The number of groups that are created after all faults.
 const NEW_GROUPS: usize = 2;
-
-/// Whether a condition holds. If not, the error says what the run waits for. It fails the run only after a deadline.
-pub(crate) type Condition = Result<(), Breach>;
 
 /// Leads a run through its last phases.
 #[derive(Default)]
@@ -70,7 +65,7 @@ impl FinalChecks {
         }
         let recovering_us = system.cluster.now - system.cluster.faults_ended_at;
         let waited_us = recovering_us.min(system.cluster.now - self.disturbed_at);
-        if waited_us >= system.cluster.scenario.settle_us {
+        if waited_us >= deadline::recovery_us(&system.cluster.scenario) {
             let why = condition
                 .err()
                 .unwrap_or_else(|| Stall::Run.because("its last checks take too long."));
@@ -163,7 +158,7 @@ impl FinalChecks {
 /// Whether all groups have recovered, and no request is open.
 fn converged(system: &mut System<'_>) -> Condition {
     let agree = has_converged(system) && has_settled_comparisons(system);
-    agreement_stall(&system.cluster)
+    Stall::Agreement
         .unless(agree, || "their logs or leaders differ, or requests are open.".into())?;
     hosted_groups_converged(&system.cluster, &system.operator)
 }

@@ -3,6 +3,7 @@
 //! They send bursts and single calls with all kinds of timeouts, repeat request IDs, subscribe to events,
 //! and are replaced by new clients. The application judges each result.
 
+use crate::allowance::Allowance;
 use crate::clients::pipes::{CLIENTS, CLUSTER, carry, listener_at};
 use crate::clients::ports::{GREEDY, Ports};
 use crate::clients::streams::Streams;
@@ -12,6 +13,7 @@ use crate::engine::clock::WorldTime;
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent};
 use crate::engine::network::{End, Process};
 use crate::erased::RemoteApp;
+use crate::progress::deadline;
 use crate::property::{Breach, Property, ensure};
 use crate::random::Random;
 use crate::stall::Stall;
@@ -28,8 +30,6 @@ const TURNS: u64 = 30;
 const TIMEOUTS_US: [u64; 5] = [3_000, 100_000, 1_000_000, 5_000_000, 10_000_000];
 const PROBE_TIMEOUT_US: u64 = 10_000_000;
 const SUBSCRIPTIONS_MAX: usize = 3;
-/// How late an event may be after all faults. It is less than the time after which a port ends a waiter.
-const EVENT_LATE_US: u64 = 20_000_000;
 
 /// The clients of one group, and its ports.
 pub(super) struct RemoteClients<'a> {
@@ -207,6 +207,7 @@ impl RemoteClients<'_> {
         let client = &mut self.clients[index];
         let Some(probe) = client.probe.as_mut().filter(|probe| !probe.is_served()) else { return };
         if streams.is_stranded(cluster, index) {
+            cluster.allow(Allowance::NoAddress);
             probe.is_excused = true;
             return;
         }
@@ -223,6 +224,7 @@ impl RemoteClients<'_> {
                 client.submit(Time(cluster.now), wish, PROBE_TIMEOUT_US, self.acknowledged);
             }
         } else if client.calls.is_empty() {
+            cluster.allow(Allowance::NoAddress);
             self.readdressed_at = cluster.now;
             self.restart(cluster, streams, index);
         }
@@ -270,7 +272,7 @@ impl RemoteClients<'_> {
         }
         for done in self.clients[index].caller.advance(now) {
             cluster.log(|| format!("remote client {index} of group {}: {done:?}", group.0));
-            self.check(now, index, &done)?;
+            self.check(cluster, index, &done)?;
         }
         self.check_wake_ups(now, index)?;
         self.carry_output(cluster, streams, index);
@@ -300,8 +302,8 @@ impl RemoteClients<'_> {
             return Ok(());
         }
         client.last_call = None;
-        for done in client.caller.advance(now.after(cluster.scenario.settle_us)) {
-            self.check(now, index, &done)?;
+        for done in client.caller.advance(now.after(deadline::recovery_us(&cluster.scenario))) {
+            self.check(cluster, index, &done)?;
         }
         assert!(self.clients[index].calls.is_empty(), "a call has outlasted its deadline");
         self.begin_calls(cluster, streams, index);
@@ -360,7 +362,7 @@ impl RemoteClients<'_> {
         let client = &mut clients[index];
         if is_last && is_idle {
             // These calls must succeed. They wait behind the backlog of the faults, so they get the time of a recovery.
-            let timeout_us = cluster.scenario.settle_us;
+            let timeout_us = deadline::recovery_us(&cluster.scenario);
             client.last_call = Some(client.submitted);
             client.submit(now, Wish::Query(Bytes::new()), timeout_us, *acknowledged);
             // A call that opens one session after another must end early enough for the logs to come to rest.
@@ -469,14 +471,15 @@ impl RemoteClients<'_> {
         let known = client.missing.filter(|(known, _)| Some(*known) == step);
         self.clients[index].missing = known.or(step.map(|step| (step, now)));
         if let Some((step, since)) = known {
-            Stall::Client.unless(now.since(since) < EVENT_LATE_US, || {
+            Stall::Client.unless(now.since(since) < deadline::EVENT_US, || {
                 format!("the events of step {step} do not reach a subscriber")
             })?;
         }
         Ok(())
     }
 
-    fn check(&mut self, now: Time, index: usize, done: &Done) -> Result<(), Breach> {
+    fn check(&mut self, cluster: &Cluster<'_>, index: usize, done: &Done) -> Result<(), Breach> {
+        let now = Time(cluster.now);
         let client = &mut self.clients[index];
         let delivery = || done.result.clone().and_then(|value| reply_in::<Delivery>(&value));
         if let Some((topic, after, _)) = client.waits.remove(&done.key) {
@@ -505,7 +508,12 @@ impl RemoteClients<'_> {
         let is_served = match (&wish, &done.result) {
             (Wish::Call(_), Err(CallError::Unavailable { why, .. })) => {
                 let has_expired = *why == CallError::Expired.to_string();
-                self.are_sessions_too_short || self.are_sessions_too_few && has_expired
+                let is_allowed =
+                    self.are_sessions_too_short || self.are_sessions_too_few && has_expired;
+                if is_allowed && client.last_call.is_some_and(|first| done.key >= first) {
+                    cluster.allow(Allowance::ShortSessions);
+                }
+                is_allowed
             }
             (_, Err(CallError::Unavailable { .. } | CallError::Busy))
             | (Wish::Query(_), Err(_)) => false,

@@ -1,15 +1,8 @@
 //! The faults of an outage that are in effect. None of them ends before the outage does.
 
-use crate::cluster::Cluster;
-use crate::cluster::running::Running;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::ToProcess;
-use crate::engine::network::Replica;
-use crate::property::Check;
 use crate::scenario::outage::MemberFault;
-use crate::stall::Stall;
-use driftless_host::host_of;
-use driftless_node::Node;
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -32,6 +25,11 @@ pub(crate) struct LastingFaults {
 }
 
 impl LastingFaults {
+    /// Whether any member has failed or is slow, or links lose packets.
+    pub(crate) fn exist(&self) -> bool {
+        !self.failed.is_empty() || self.delays_us() > 0 || self.loss_percent.is_some()
+    }
+
     pub(crate) fn is_dead(&self, id: NodeId) -> bool {
         self.failed.get(&id).is_some_and(|fault| fault.is_death())
     }
@@ -93,37 +91,6 @@ impl fmt::Display for LastingFaults {
         if let Some(percent) = self.loss_percent {
             write!(f, "\n  Fault: {percent}% of the packets are lost.")?;
         }
-        Ok(())
-    }
-}
-
-impl Cluster<'_> {
-    /// Whether `id` is dead, or knows that its disk is full. A compaction can end the latter at any time.
-    pub(crate) fn cannot_lead(&self, id: NodeId) -> bool {
-        let member = &self.members[&id];
-        let knows_full_disk = member.running.as_ref().is_some_and(Running::is_low_on_space);
-        self.lasting.is_dead(id) || member.disk_is_full && knows_full_disk
-    }
-
-    /// A leader must not hand over to a member that it can know to be worse off.
-    pub(crate) fn check_transfer_target(&self, replica: Replica) -> Check {
-        let Some(raft) = self.node(replica).map(Node::raft) else { return Ok(()) };
-        let Some(target) = raft.transferring_to().map(host_of) else { return Ok(()) };
-        let Some(since) = self.lasting.cannot_lead_since.get(&target) else { return Ok(()) };
-        // An answer counts for an election timeout, and the transfer may last as long.
-        let is_known =
-            self.now - since > 3 * raft.config().election_timeout_us + self.lasting.delays_us();
-        let leader = replica.process.member;
-        // A full disk is better than one that does not respond. And if no quorum has space, a leader resigns so that
-        // its successor drops the entries that do not fit.
-        let has_space = |id| !self.members[&host_of(id)].disk_is_full;
-        let accepts_full_disk =
-            self.lasting.disk_us.contains_key(&leader) || !raft.membership().is_quorum(has_space);
-        let is_worse_off = self.lasting.failed.contains_key(&leader)
-            || accepts_full_disk && !self.lasting.is_dead(target);
-        Stall::HandOver.unless(!is_known || is_worse_off || !self.cannot_lead(target), || {
-            format!("{} has chosen member {target}.{}", self.name(replica), self.lasting)
-        })?;
         Ok(())
     }
 }

@@ -23,6 +23,7 @@ pub(crate) mod single;
 pub(crate) mod start;
 mod step;
 
+use crate::allowance::{Allowance, UsedAllowances};
 use crate::cluster::host::SimHost;
 use crate::cluster::lasting::LastingFaults;
 use crate::cluster::member::SimMember;
@@ -83,6 +84,7 @@ pub(crate) struct Cluster<'a> {
     /// The hosts that start with the newer version of the application.
     pub(crate) upgraded_hosts: BTreeSet<NodeId>,
     pub(crate) report: RunReport,
+    pub(crate) allowances: UsedAllowances,
     pub(crate) trace: Trace<'a>,
     /// The time between two comparisons of the members' states, if they compare them.
     pub(crate) comparison_interval_us: Option<u64>,
@@ -149,6 +151,7 @@ impl<'a> Cluster<'a> {
             upgraded_hosts: BTreeSet::new(),
             invariants: InvariantChecker::new(scenario.zones),
             report: RunReport::of_one_world(),
+            allowances: UsedAllowances::default(),
             trace: Trace::default(),
             comparison_interval_us: None,
             has_spoiled_state: false,
@@ -228,6 +231,11 @@ impl Cluster<'_> {
 
     pub(crate) fn count(&mut self, situation: Situation) {
         self.report.count(situation);
+    }
+
+    /// Records that a check has made an exception.
+    pub(crate) fn allow(&self, allowance: Allowance) {
+        self.allowances.add(allowance);
     }
 
     /// Writes a line to the event log, if the run is narrated.

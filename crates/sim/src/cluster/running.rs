@@ -80,7 +80,7 @@ impl Running {
         }
     }
 
-    pub(super) fn is_low_on_space(&self) -> bool {
+    pub(crate) fn is_low_on_space(&self) -> bool {
         match &self.program {
             Program::Single(single) => single.node.status().low_space,
             Program::Host(host) => host.core.is_low_on_space(),

@@ -1,5 +1,6 @@
 //! The checks that follow a step of a node, in any group.
 
+use crate::allowance::Allowance;
 use crate::cluster::Cluster;
 use crate::cluster::member::{DiskDamage, SimMember};
 use crate::engine::event::{SimEvent, ToProcess};
@@ -226,8 +227,13 @@ impl Cluster<'_> {
             }),
             _ => {
                 let differs = match *report {
-                    Report::StateDiffers { .. } | Report::StatesUndecided { .. } => true,
-                    Report::NotCompared { member } => !self.has_slow_digests(host_of(member)),
+                    Report::NotCompared { member } if self.has_slow_digests(host_of(member)) => {
+                        self.allow(Allowance::SlowDigests);
+                        false
+                    }
+                    Report::NotCompared { .. }
+                    | Report::StateDiffers { .. }
+                    | Report::StatesUndecided { .. } => true,
                     _ => false,
                 };
                 ensure!(

@@ -322,10 +322,7 @@ fn end_all_faults(system: &mut System<'_>) -> Result<(), Breach> {
     system.cluster.faults_ended_at = system.cluster.now;
     system.cluster.lasting = LastingFaults::default();
     system.cluster.network.slowness = 1;
-    if system.cluster.has_hosts() {
-        // The last checks of hosts have deadlines that do not allow for narrow links.
-        system.cluster.network.set_bandwidth(0);
-    }
+    system.cluster.network.set_bandwidth(0);
     system.cluster.reconnect_all();
     for id in system.cluster.all_members() {
         repair(system, id)?;

@@ -5,10 +5,12 @@
 //! its own simulations, in which one member at a time is lost and all others work, so that a
 //! missing leader can have no other cause.
 
+use crate::allowance::Allowance;
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::network::Process;
 use crate::faults::processes::crash;
+use crate::progress::deadline;
 use crate::property::{Check, ensure};
 use crate::scenario::witnesses::UP_TO_DATE_AFTER_US;
 use crate::situation::Situation;
@@ -155,8 +157,16 @@ impl SingleLoss {
         };
         // Members restart earlier when the faults end.
         if cluster.now >= lost.until {
-            cluster.enforce(check_progress_without(cluster, lost), ())?;
-            cluster.count(Situation::SurvivedOneLoss);
+            match check_progress_without(cluster, lost) {
+                Ok(()) => {
+                    cluster.count(Situation::ServedUnderFaults);
+                    cluster.count(Situation::SurvivedOneLoss);
+                }
+                late => {
+                    cluster.enforce(late, ())?;
+                    cluster.allow(Allowance::LargeCommands);
+                }
+            }
         }
         Ok(())
     }
@@ -205,15 +215,9 @@ fn check_progress_without(cluster: &Cluster<'_>, lost: LostMember) -> Check {
         );
         return Ok(());
     };
-    // The leader waits for a data member for half of this time, then commits without it.
     let waited_us = blocked_since.map_or(0, |since| progress_at.saturating_sub(since));
-    // With leases, its timeout can be twice that of the scenario.
-    let leader = cluster.leader_of(cluster.main_group());
-    let timeout_us = leader.map_or(cluster.scenario.election_timeout_us, |node| {
-        node.raft().config().election_timeout_us
-    });
     ensure!(
-        was_leader || waited_us <= timeout_us,
+        was_leader || waited_us <= deadline::lost_follower_us(cluster),
         SurvivesOneLoss,
         "member {member} did not lead, and its loss blocked writes for {waited_us} us"
     );

@@ -1,5 +1,6 @@
 //! The lasting faults of the members outside of the healthy majority.
 
+use crate::allowance::Allowance;
 use crate::cluster::Cluster;
 use crate::faults::lasting::fail;
 use crate::faults::repair;
@@ -14,6 +15,7 @@ use std::collections::BTreeSet;
 pub(super) fn keep_faults(cluster: &mut Cluster<'_>) {
     cluster.network.slowness = 1;
     if !allows_partial_cuts(cluster) {
+        cluster.allow(Allowance::ZoneCuts);
         cluster.reconnect_all();
     }
 
@@ -75,7 +77,6 @@ fn draw_fault(cluster: &mut Cluster<'_>) -> MemberFault {
     }
 }
 
-/// A leader that is cut off from a required zone cannot tell that from the loss of the zone, and must then stay.
 fn allows_partial_cuts(cluster: &Cluster<'_>) -> bool {
     cluster.scenario.zones == 1
 }

@@ -4,6 +4,7 @@ use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::engine::network::Replica;
 use crate::scenario::zone;
+use driftless_host::host_of;
 use driftless_node::raft::{GroupId, Membership, NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,6 +44,10 @@ pub(super) fn healthy_voters(
 
     let voters = intact.iter().filter(|(id, _)| newest.membership.may_lead(**id));
     voters.map(|(_, voter)| voter.replica).collect()
+}
+
+pub(super) fn leading_process(cluster: &Cluster<'_>, group: GroupId) -> Option<NodeId> {
+    cluster.leader_of(group).map(|leader| host_of(leader.raft().id()))
 }
 
 fn intact_members(

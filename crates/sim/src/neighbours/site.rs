@@ -3,6 +3,7 @@
 use super::network::{Address, Network};
 use crate::cluster::single::GROUP;
 use crate::cluster::start::CLUSTER_ID;
+use crate::progress::deadline::MAJORITY_TIMEOUTS;
 use crate::property::{Breach, Check, Failure, ensure};
 use crate::random::Random;
 use crate::stall::Stall;
@@ -19,8 +20,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const SECOND: u64 = 1_000_000;
 const POLL_US: u64 = 100_000;
-/// The bound of a healthy majority.
-const WAIT_US: u64 = 15 * SECOND;
+/// The deadline of a healthy majority, whose election timeout is one second.
+const WAIT_US: u64 = MAJORITY_TIMEOUTS * SECOND;
 
 /// The addresses of members, as the options of a process list them.
 pub(super) type List = BTreeMap<NodeId, Address>;

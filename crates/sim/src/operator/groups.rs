@@ -1,6 +1,7 @@
 //! The operator of hosts: it creates, moves and deletes groups all the time. The membership changes of the
 //! plan add hosts, or go to the handle of a hosted group.
 
+use crate::allowance::Allowance;
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{FaultEnd, OperatorEvent, Phase};
@@ -222,6 +223,7 @@ impl Operator {
         cluster.log(|| format!("the change of group {} is {change:?}", receiver.group.0));
         self.groups.moves.insert(receiver.group, None);
         self.groups.promotions.unchecked.insert(receiver.group);
+        cluster.allow(Allowance::OwnChange);
         let contacts = BTreeMap::from([(id, cluster.members[&id].address.to_string())]);
         let change = MemberChange { contacts, ..change.into() };
         self.submit(cluster, receiver, OperatorAction::InHostedGroup, false, |token, deadline| {

@@ -1,25 +1,25 @@
 //! The outage of a run: faults that do not end, under which the cluster must serve.
 //!
 //! It follows the random faults, often before the members have recovered from those. After each step, *probes*
-//! write and read at the members that [owe an answer](crate::checks::service). After the last step, all groups
+//! write and read at the members that [owe an answer](crate::progress::working). After the last step, all groups
 //! get probes, and [operations] must end. Further rounds of probes show that the leaders stay.
 //! Only then do the faults end, so that the final checks cover the outage too.
 
 mod operations;
 mod steps;
 
-use crate::checks::Condition;
+use crate::allowance::Allowance;
 use crate::checks::hosted_groups::describe_group;
-use crate::checks::open_failures::{leaders_stall, service_stall};
-use crate::checks::service::{
-    bound_us, has_living_quorum, hosts_run_their_members, owing_replicas, round_us,
-};
 use crate::cluster::Cluster;
 use crate::describe::list;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{FaultEvent, Phase, SimEvent};
+use crate::operator::Operator;
 use crate::outage::operations::{LastRequests, operations_ended};
-use crate::property::{Breach, Check};
+use crate::progress::deadline::{outage_us, round_us};
+use crate::progress::hand_over::note_who_cannot_lead;
+use crate::progress::working::{has_living_quorum, hosts_run_their_members, owing_replicas};
+use crate::property::{Breach, Check, Condition};
 use crate::scenario::outage::{OutageStep, StepKind};
 use crate::situation::Situation;
 use crate::stall::Stall;
@@ -72,9 +72,14 @@ impl Outage {
         }
     }
 
-    /// Whether the outage is still to come. Members whose states differ refuse requests, so they have none.
-    pub(crate) fn is_planned(&self, cluster: &Cluster<'_>) -> bool {
-        !self.steps.is_empty() && !cluster.has_spoiled_state
+    /// Whether the outage is still to come.
+    pub(crate) fn is_planned(&self) -> bool {
+        !self.steps.is_empty()
+    }
+
+    /// Leaves out the remaining steps.
+    pub(crate) fn cancel(&mut self) {
+        self.steps.clear();
     }
 
     /// Continues the outage, and schedules the next call.
@@ -123,14 +128,8 @@ impl Outage {
         self.probed =
             (0..PROBED_GROUPS).filter_map(|_| cluster.random.pick(&groups).copied()).collect();
         let is_change = matches!(step.kind, StepKind::Change(_));
-        // An earlier change may have been forced, or accepted just before a member died.
-        if is_change && operator.is_idle() {
-            let records = cluster.group_records();
-            let is_moving =
-                |group: &GroupId| records.get(group).is_some_and(|record| record.moving.is_some());
-            self.must_keep_quorum = groups;
-            self.must_keep_quorum
-                .retain(|group| !is_moving(group) && has_living_quorum(cluster, *group));
+        if is_change {
+            self.must_keep_quorum = groups_with_settled_quorum(cluster, operator, groups);
         }
         steps::execute(system, step);
 
@@ -173,7 +172,7 @@ impl Outage {
         let System { cluster, clients, operator } = system;
 
         let mut served = hosts_run_their_members(cluster);
-        let timeout_us = bound_us(cluster) / 3;
+        let timeout_us = outage_us(cluster) / 3;
         let mut groups = self.probed.clone();
         if self.last_requests.is_some() {
             groups.insert(cluster.main_group());
@@ -181,8 +180,11 @@ impl Outage {
                 groups.extend(&operator.groups.live);
             }
         }
+
+        let mut is_owed = false;
         for group in groups {
-            for replica in owing_replicas(cluster, group, None) {
+            for replica in owing_replicas(cluster, group) {
+                is_owed = true;
                 let has_served = if cluster.has_hosts() && group == cluster.main_group() {
                     operator.probe_metadata(cluster, replica, since)
                 } else {
@@ -190,27 +192,33 @@ impl Outage {
                 };
                 if served.is_ok() && !has_served {
                     let (name, members) = (cluster.name(replica), describe_group(cluster, group));
-                    served = Err(service_stall(cluster, group)
-                        .because(format!("{name} does not answer.{members}")));
+                    served =
+                        Err(Stall::Service.because(format!("{name} does not answer.{members}")));
                 }
             }
+        }
+
+        if is_owed && served.is_ok() && cluster.lasting.exist() {
+            cluster.count(Situation::ServedUnderFaults);
         }
         served
     }
 
     fn check_leaders(&mut self, cluster: &Cluster<'_>) -> Check {
-        // Lost packets can silence a leader for longer than its timeout, and it must then be replaced.
-        if self.long_stalls != cluster.report.of(Situation::LongStall) {
-            self.long_stalls = cluster.report.of(Situation::LongStall);
+        let long_stalls = cluster.report.of(Situation::LongStall);
+        if long_stalls > self.long_stalls && !self.led_terms.is_empty() {
+            cluster.allow(Allowance::LongStall);
             self.led_terms.clear();
         }
+        self.long_stalls = long_stalls;
+
         for group in self.probed.iter().copied().chain([cluster.main_group()]) {
-            if owing_replicas(cluster, group, None).is_empty() {
+            if owing_replicas(cluster, group).is_empty() {
                 continue;
             }
             let terms = self.led_terms.entry(group).or_default();
             terms.extend(cluster.leader_of(group).map(|leader| leader.raft().term()));
-            leaders_stall(cluster, group).unless(terms.len() <= LEADERS_MAX, || {
+            Stall::Leaders.unless(terms.len() <= LEADERS_MAX, || {
                 format!(
                     "group {} had leaders in the terms {}.{}",
                     group.0,
@@ -223,22 +231,30 @@ impl Outage {
     }
 }
 
+/// Those of `groups` that have a living quorum, and no open change or move that could still take it away.
+fn groups_with_settled_quorum(
+    cluster: &Cluster<'_>,
+    operator: &Operator,
+    mut groups: Vec<GroupId>,
+) -> Vec<GroupId> {
+    let records = cluster.group_records();
+    groups.retain(|group| {
+        let is_moving = records.get(group).is_some_and(|record| record.moving.is_some());
+        if is_moving || !operator.is_idle() {
+            cluster.allow(Allowance::OpenChange);
+            return false;
+        }
+        has_living_quorum(cluster, *group)
+    });
+    groups
+}
+
 /// Returns the time until the next check of a condition, or fails if it is overdue.
 fn keep_waiting(cluster: &Cluster<'_>, since: WorldTime, why: Breach) -> Result<u64, Breach> {
     let waited_us = cluster.now - since;
-    if waited_us >= bound_us(cluster) {
+    if waited_us >= outage_us(cluster) {
         let waited = format!("\n  The check has waited for {} s.", waited_us / 1_000_000);
         return Err(why.followed_by(&cluster.lasting).followed_by(waited));
     }
     Ok(round_us(cluster) / 4)
-}
-
-fn note_who_cannot_lead(cluster: &mut Cluster<'_>) {
-    for &id in cluster.members.keys() {
-        if cluster.cannot_lead(id) {
-            cluster.lasting.cannot_lead_since.entry(id).or_insert(cluster.now);
-        } else {
-            cluster.lasting.cannot_lead_since.remove(&id);
-        }
-    }
 }

@@ -1,13 +1,13 @@
 //! The operations that must end under lasting faults, if the members that they need work.
 
-use crate::checks::Condition;
+use crate::allowance::Allowance;
 use crate::checks::hosted_groups::describe_group;
-use crate::checks::open_failures::has_slow_disk;
-use crate::checks::service::{owing_replicas, works};
 use crate::cluster::Cluster;
 use crate::describe::list;
 use crate::engine::network::Replica;
 use crate::operator::Operator;
+use crate::progress::working::{owing_replicas, serves_without, works};
+use crate::property::{Breach, Condition};
 use crate::stall::Stall;
 use driftless_host::host_of;
 use driftless_node::raft::{Change, GroupId, NodeId, Raft};
@@ -16,7 +16,7 @@ use driftless_node::raft::{Change, GroupId, NodeId, Raft};
 fn serving_leader<'a>(cluster: &'a Cluster<'_>, group: GroupId) -> Option<(Replica, &'a Raft)> {
     let leader = cluster.leader_of(group)?.raft();
     let replica = cluster.replica_on(host_of(leader.id()), group)?;
-    owing_replicas(cluster, group, None).contains(&replica).then_some((replica, leader))
+    owing_replicas(cluster, group).contains(&replica).then_some((replica, leader))
 }
 
 /// Whether the operations that were begun earlier have ended.
@@ -24,26 +24,26 @@ pub(super) fn operations_ended(cluster: &Cluster<'_>, operator: &Operator) -> Co
     let main_group = cluster.main_group();
     for group in operator.groups.live.iter().copied().chain([main_group]) {
         let is_electing =
-            cluster.leader_of(group).is_none() && !owing_replicas(cluster, group, None).is_empty();
+            cluster.leader_of(group).is_none() && !owing_replicas(cluster, group).is_empty();
         Stall::Service.unless(!is_electing, || {
             format!("group {} has no leader.{}", group.0, describe_group(cluster, group))
         })?;
+
         // A host learns from the metadata group which members to start.
-        if serving_leader(cluster, main_group).is_some()
-            && let Some((_, leader)) = serving_leader(cluster, group)
-        {
-            ended_in(cluster, group, leader)
-                .map_err(|why| why.followed_by(describe_group(cluster, group)))?;
-        }
+        let leader = serving_leader(cluster, main_group).and(serving_leader(cluster, group));
+        let Some((_, leader)) = leader else {
+            cluster.allow(Allowance::NeedsFailedMember);
+            continue;
+        };
+        ended_in(cluster, group, leader)
+            .map_err(|why| why.followed_by(describe_group(cluster, group)))?;
     }
+
     let has_leader = serving_leader(cluster, main_group).is_some();
     for id in operator.members_with_new_addresses() {
-        Stall::Address.unless(!has_leader || !works(cluster, id), || {
-            format!(
-                "the address of member {id} is not committed.{}",
-                describe_group(cluster, main_group)
-            )
-        })?;
+        let members = describe_group(cluster, main_group);
+        let why = format!("the address of member {id} is not committed.{members}");
+        unfinished(cluster, has_leader && works(cluster, id), Stall::Address.because(why))?;
     }
     Ok(())
 }
@@ -53,14 +53,18 @@ fn ended_in(cluster: &Cluster<'_>, group: GroupId, leader: &Raft) -> Condition {
     Stall::Change.unless(!membership.is_joint(), || {
         format!("the membership of group {} stays joint.", group.0)
     })?;
+
     for (replica, node) in cluster.replicas(group) {
         let id = node.raft().id();
-        let waits = membership.contains(id) && node.awaits_readmission()
-            || membership.returning.contains(&id);
-        Stall::Readmission.unless(!waits || !works(cluster, replica.process.member), || {
-            format!("{} has a new disk.", cluster.name(replica))
-        })?;
+        if membership.contains(id) && node.awaits_readmission()
+            || membership.returning.contains(&id)
+        {
+            let why = format!("{} has a new disk.", cluster.name(replica));
+            let can_end = works(cluster, replica.process.member);
+            unfinished(cluster, can_end, Stall::Readmission.because(why))?;
+        }
     }
+
     let Some((_, host)) =
         cluster.hosts().find(|(process, _)| process.member == host_of(leader.id()))
     else {
@@ -73,10 +77,18 @@ fn ended_in(cluster: &Cluster<'_>, group: GroupId, leader: &Raft) -> Condition {
     let stays = |host: &NodeId| {
         membership.voters.iter().any(|id| host_of(*id) == *host && membership.may_lead(*id))
     };
-    let is_owed = working.len() > failed.len() && failed.iter().all(stays);
-    Stall::Move.unless(!is_owed, || {
-        format!("group {} does not reach the hosts {}.", group.0, list(&moving.hosts))
-    })
+    let can_end = working.len() > failed.len() && failed.iter().all(stays);
+    let why = format!("group {} does not reach the hosts {}.", group.0, list(&moving.hosts));
+    unfinished(cluster, can_end, Stall::Move.because(why))
+}
+
+/// An operation has not ended. The run waits for it only if the members that it needs work.
+fn unfinished(cluster: &Cluster<'_>, can_end: bool, why: Breach) -> Condition {
+    if can_end {
+        return Err(why);
+    }
+    cluster.allow(Allowance::NeedsFailedMember);
+    Ok(())
 }
 
 /// The requests that the operator makes after the last step. It repeats each until it has its effect.
@@ -109,7 +121,7 @@ impl LastRequests {
                 Self::Promote(id) => operator.repeat_change(cluster, receiver, Change::Promote(id)),
                 Self::NotBegun | Self::Ended => {}
             }
-        } else if owing_replicas(cluster, group, None).is_empty()
+        } else if owing_replicas(cluster, group).is_empty()
             || cluster
                 .leader_of(group)
                 .is_some_and(|node| !works(cluster, host_of(node.raft().id())))
@@ -128,25 +140,18 @@ impl LastRequests {
 
     fn next(self, cluster: &Cluster<'_>, group: GroupId, leader: &Raft) -> Self {
         let membership = leader.membership();
-        let voters =
-            owing_replicas(cluster, group, None).into_iter().filter_map(|it| cluster.node(it));
+        let voters = owing_replicas(cluster, group).into_iter().filter_map(|it| cluster.node(it));
         let mut voters = voters.map(|node| node.raft().id());
         match self {
             Self::NotBegun => {
-                // A member whose disk stalls avoids leading.
-                let can_lead = |id: &NodeId| {
-                    *id != leader.id()
-                        && !cluster.lasting.disk_us.contains_key(&host_of(*id))
-                        && !is_deposed_as_candidate(cluster, leader, *id)
-                };
-                let target = voters.find(can_lead).filter(|_| !has_faster_rival(cluster, leader));
+                let target = transfer_target(cluster, leader, voters);
                 Self::Transfer(target.unwrap_or(leader.id())).next(cluster, group, leader)
             }
             Self::Transfer(to) if to == leader.id() || !membership.may_lead(to) => {
                 let is_spare = |id: &NodeId| {
                     !cluster.has_hosts()
                         && membership.changed(&[Change::Demote(*id)]).is_ok()
-                        && !owing_replicas(cluster, group, Some(*id)).is_empty()
+                        && serves_without(cluster, group, *id)
                 };
                 voters.find(is_spare).map_or(Self::Ended, Self::Demote)
             }
@@ -157,31 +162,20 @@ impl LastRequests {
     }
 }
 
-/// Whether the election of `target` outlasts the timeout, while a voter that is cut off from it grants pre-votes.
-fn is_deposed_as_candidate(cluster: &Cluster<'_>, leader: &Raft, target: NodeId) -> bool {
-    let membership = leader.membership();
-    let are_cut = |one: NodeId, other: NodeId| {
-        let (one, other) = (host_of(one), host_of(other));
-        cluster.network.is_cut(one, other) || cluster.network.is_cut(other, one)
-    };
-    let votes_in_time = |id| !are_cut(target, id) && !has_slow_disk(cluster, host_of(id));
-    let grants_pre_vote = |id| {
-        membership.is_voter(id)
-            && !cluster.lasting.is_dead(host_of(id))
-            && are_cut(target, id)
-            && !are_cut(leader.id(), id)
-    };
-    membership.iter().any(grants_pre_vote) && !membership.is_quorum(votes_in_time)
-}
+/// The first of the other `voters` whose election needs no slow disk.
+fn transfer_target(
+    cluster: &Cluster<'_>,
+    leader: &Raft,
+    voters: impl Iterator<Item = NodeId>,
+) -> Option<NodeId> {
+    let is_fast = |id: NodeId| !cluster.lasting.disk_us.contains_key(&host_of(id));
+    let has_fast_quorum =
+        leader.membership().is_quorum(|id| is_fast(id) && works(cluster, host_of(id)));
 
-/// Whether the target of a transfer may need the vote of a slower disk than another candidate, which can then win
-/// sooner with the vote of a member that does not work.
-fn has_faster_rival(cluster: &Cluster<'_>, leader: &Raft) -> bool {
-    let membership = leader.membership();
-    let sync_us = |id| cluster.lasting.disk_us.get(&host_of(id)).copied().unwrap_or(0);
-    membership.iter().map(sync_us).any(|limit_us| {
-        let is_fast = |id| sync_us(id) <= limit_us;
-        !membership.is_quorum(|id| is_fast(id) && works(cluster, host_of(id)))
-            && membership.is_quorum(|id| is_fast(id) && !cluster.lasting.is_dead(host_of(id)))
-    })
+    let others: Vec<NodeId> = voters.filter(|id| *id != leader.id()).collect();
+    let target = others.iter().copied().find(|id| has_fast_quorum && is_fast(*id));
+    if target.is_none() && !others.is_empty() {
+        cluster.allow(Allowance::SlowElection);
+    }
+    target
 }

@@ -1,11 +1,11 @@
 //! Executes the steps of an outage.
 
-use crate::checks::service::{owing_replicas, works};
 use crate::cluster::Cluster;
 use crate::faults::lasting::fail;
 use crate::faults::lost_disks::{lose_disk, may_lose_disk};
 use crate::faults::processes::crash;
 use crate::observer::EventKind;
+use crate::progress::working::{serves_without, works};
 use crate::scenario::outage::{OutageStep, StepKind};
 use crate::system::System;
 use driftless_node::raft::NodeId;
@@ -78,6 +78,6 @@ fn can_spare(cluster: &Cluster<'_>, id: NodeId) -> bool {
     } else if cluster.has_hosts() {
         cluster.current_members().filter(|id| works(cluster, *id)).count() > 2
     } else {
-        !owing_replicas(cluster, cluster.main_group(), Some(id)).is_empty()
+        serves_without(cluster, cluster.main_group(), id)
     }
 }

@@ -116,7 +116,7 @@ pub struct Scenario {
     pub asks_leader: bool,
     /// The faults, in order of time.
     pub faults: Vec<PlannedFault>,
-    /// Whether the options that a scenario lacks are the shipped ones. After the faults, a majority of the
+    /// Whether the options that have no field here are the shipped ones. After the faults, a majority of the
     /// members is then healed, and must serve within seconds while all others fail.
     pub has_default_options: bool,
     /// Faults that follow the others and stay, under which the cluster must serve.
@@ -194,8 +194,6 @@ impl Scenario {
             self.pending_bytes_max *= 4;
         }
         self.reserve_bytes = self.segment_bytes / 2;
-        // The last checks wait several times until all groups are idle.
-        self.settle_us += 200 * self.election_timeout_us;
         let mut random = Random::new(self.seed ^ u64::from_le_bytes(*b"on hosts"));
         let waking: &[usize] = if self.has_default_options { &[WAKING_MAX] } else { &[2, 8, 1024] };
         self.host_settings = Some(HostSettings {

@@ -15,6 +15,7 @@ use crate::engine::network::{Process, Replica};
 use crate::observer::EventKind;
 use crate::operator::Operator;
 use crate::operator::joining::{complete_join_if_voter, continue_join, look_up_members};
+use crate::progress::hand_over::check_transfer_target;
 use crate::property::{Breach, Check, ensure};
 use crate::scenario::Sabotage;
 use crate::situation::Situation;
@@ -188,7 +189,7 @@ impl System<'_> {
             self.operator.on_membership_committed(&mut self.cluster, &before);
         }
         self.cluster.check_leases(replica, elected)?;
-        self.cluster.check_transfer_target(replica)?;
+        check_transfer_target(&self.cluster, replica)?;
         let is_under_load = elected && self.clients.pending_count() > 0;
         self.cluster.count_step(replica, elected, is_under_load);
         Ok(())

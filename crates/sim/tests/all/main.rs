@@ -1,6 +1,7 @@
 //! Simulations of whole clusters.
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
+mod allowances;
 mod distance;
 mod drawn;
 mod hosts;

@@ -4,7 +4,9 @@ use crate::support::Clients;
 use driftless_node::raft::{Role, Term};
 use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, Observation, Observer, WORLDS_TO_MEET_ALL};
 use driftless_sim::scenario::{Fault, PlannedFault, Target};
-use driftless_sim::{Campaign, Outcome, RunReport, Scenario, Situation, World};
+use driftless_sim::{
+    Allowance, AllowanceKind, Campaign, Outcome, RunReport, Scenario, Situation, World,
+};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 const MILLI: u64 = 1_000;
@@ -31,7 +33,11 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario) {
         |progress| has_failed.store(progress.failed > 0, Relaxed),
     );
     assert_eq!(verdict.failures, []);
+    assert_eq!(verdict.report.exceeded(), []);
     assert!(verdict.report.of(Situation::ProbeServed) > 0);
+    for &allowance in Allowance::ALL.iter().filter(|it| it.kind() == AllowanceKind::Extreme) {
+        assert_eq!(verdict.report.uses_of(allowance), 0, "{allowance:?}");
+    }
 }
 
 #[test]

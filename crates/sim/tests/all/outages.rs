@@ -19,6 +19,7 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario, padding: usize) {
     let verdict = Campaign::new(0, seeds)
         .run_scenarios(run, |progress| has_failed.store(progress.failed > 0, Relaxed));
     assert_eq!(verdict.failures, []);
+    assert_eq!(verdict.report.exceeded(), []);
     assert!(verdict.report.of(Situation::ProbeServed) > 0);
 }
 

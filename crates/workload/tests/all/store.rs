@@ -1,6 +1,6 @@
 //! Simulations of the key-value store.
 
-use crate::fixed_scenarios::{removal_with_a_damaged_entry, snapshot_of_the_majority};
+use crate::fixed_scenarios::snapshot_of_the_majority;
 use bytes::Bytes;
 use driftless_kv::{Command, MemberAttributes, Store};
 use driftless_node::machine::{AppliedPosition, Batch, StateMachine as _};
@@ -26,15 +26,6 @@ fn five_hundred_simulations_succeed() {
         Situation::LongStall,
     ] {
         assert!(verdict.report.of(situation) > 0, "{situation:?}\n{}", verdict.report);
-    }
-}
-
-#[test]
-fn a_removed_member_may_keep_a_damaged_entry_that_was_superseded() {
-    let outcome = run_store(removal_with_a_damaged_entry(), StoreRun::default());
-    assert_eq!(outcome.failure, None);
-    for situation in [Situation::RotEntries, Situation::VotersReplaced] {
-        assert!(outcome.report.of(situation) > 0, "{situation:?}");
     }
 }
 
