@@ -327,6 +327,9 @@ impl Link {
                 Err(unavailable(why, false))
             }
             result => {
+                if let Some(welcome) = &it.welcome {
+                    self.route.served_by(welcome.member);
+                }
                 self.wait_us = WAIT_US;
                 it.expires_at = it.expires_at.max(now.after(WAIT_US + GRACE_US));
                 if attempt.call == PROBE {

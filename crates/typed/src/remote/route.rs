@@ -2,7 +2,7 @@
 
 use super::wire::Welcome;
 use crate::error::CallError;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 /// The ID of a member of a hosted group is that of its host, plus a multiple of this number.
 pub const HOST_IDS: u64 = 1_000_000;
@@ -16,9 +16,9 @@ pub(super) struct Route {
     learnt: Vec<(u64, String)>,
     /// The address that was tried last.
     last: Option<String>,
-    /// The last member that the client has used and that knew a leader, or was named as one. Followers may not know yet
-    /// that it has failed.
-    left: Option<u64>,
+    /// The members that the client has used since its last result, and that knew a leader or were named as one.
+    /// Followers may not know yet that they have failed.
+    left: BTreeSet<u64>,
     /// The follower that has redirected the client to its leader. The next round begins there, so that it skips no member.
     referrer: Option<String>,
     /// The addresses that remain in this round.
@@ -28,7 +28,7 @@ pub(super) struct Route {
     redirections: usize,
     /// The leader that a follower has named during this choice.
     leader: Option<String>,
-    /// Whether the chosen member knows no leader, or follows the member that the client has just left.
+    /// Whether the chosen member knows no leader, or follows a member that the client has left.
     pub(super) is_doubtful: bool,
     /// Whether a member has ever answered at an address that a member has advertised.
     has_reached_directly: bool,
@@ -136,7 +136,7 @@ impl Route {
     /// The member at the last address has answered. Returns whether to use it. A follower would forward
     /// every request, so its leader is tried first.
     pub(super) fn accepts(&mut self, welcome: &Welcome) -> bool {
-        let leader = welcome.leader.filter(|id| *id != welcome.member && Some(*id) != self.left);
+        let leader = welcome.leader.filter(|id| *id != welcome.member && !self.left.contains(id));
         if let Some((_, address)) = welcome.members.iter().find(|(id, _)| Some(*id) == leader)
             && self.leader.is_none()
         {
@@ -148,10 +148,15 @@ impl Route {
         let is_named = self.last == self.leader;
         self.referrer = self.round.pop_front().filter(|_| is_named);
         if welcome.leader.is_some() || is_named {
-            self.left = Some(welcome.member);
+            self.left.insert(welcome.member);
         }
         self.end_choice();
         true
+    }
+
+    /// `member` has given a result. The members that have failed before may work again.
+    pub(super) fn served_by(&mut self, member: u64) {
+        self.left.retain(|id| *id == member);
     }
 
     /// The host at the last address has named the members. Those that have not failed are tried next.
@@ -240,6 +245,43 @@ mod tests {
             }
         }
         assert_eq!(used, [3, 1, 2]);
+    }
+
+    /// All members name one leader, which applies nothing, and up to three followers cannot serve either.
+    #[test]
+    fn no_follower_sends_the_client_to_a_member_that_has_failed_since_its_last_result() {
+        let members: Vec<(u64, String)> = (1..=5).map(|id| (id, id.to_string())).collect();
+        for leader in 1..=5 {
+            let mut route = Route::new(vec!["1".to_owned()]);
+            let use_next = |route: &mut Route| {
+                let mut is_referred = false;
+                loop {
+                    let member = route.next().unwrap().0.parse().unwrap();
+                    let (leader, members) = (Some(leader), members.clone());
+                    let welcome = Welcome { member, leader, members, ..Welcome::default() };
+                    route.learn(&welcome);
+                    if route.accepts(&welcome) {
+                        return (member, is_referred);
+                    }
+                    is_referred = true;
+                }
+            };
+
+            assert_eq!(use_next(&mut route).0, leader);
+            let mut last = leader;
+            for attempt in 0..10 {
+                let (member, is_referred) = use_next(&mut route);
+                assert!(!is_referred, "leader {leader}, attempt {attempt}");
+                last = member;
+            }
+
+            // After a result, the leader may work again, and followers would forward each request.
+            while last == leader {
+                last = use_next(&mut route).0;
+            }
+            route.served_by(last);
+            assert_eq!(use_next(&mut route).0, leader);
+        }
     }
 
     /// The members keep their views for ever, in each combination, and none of them can serve.
