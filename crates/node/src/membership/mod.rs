@@ -3,6 +3,7 @@
 mod addresses;
 pub(crate) mod change_request;
 mod confirmation;
+mod disk_probes;
 pub(crate) mod leadership_transfers;
 pub(crate) mod obstacle;
 mod probation;
@@ -12,6 +13,7 @@ pub(crate) mod versions;
 use crate::apply::Applier;
 use crate::membership::change_request::{ChangeRequest, ChangeStep};
 use crate::membership::confirmation::Confirmation;
+use crate::membership::disk_probes::DiskProbes;
 use crate::membership::leadership_transfers::LeadershipTransfers;
 use crate::membership::versions::VersionAgreement;
 use crate::peers::Peers;
@@ -36,6 +38,7 @@ pub(crate) struct ChangeContext<'a> {
 pub(crate) struct Changes {
     requests: Vec<ChangeRequest>,
     pub(crate) confirmation: Confirmation,
+    pub(crate) disk_probes: DiskProbes,
     pub(crate) probation: Probation,
     pub(crate) transfers: LeadershipTransfers,
     pub(crate) versions: VersionAgreement,
@@ -53,6 +56,7 @@ impl Changes {
         Self {
             requests: Vec::new(),
             confirmation: Confirmation::default(),
+            disk_probes: DiskProbes::default(),
             probation: Probation::default(),
             transfers: LeadershipTransfers::default(),
             versions: VersionAgreement::new(committed_at_start),

@@ -13,7 +13,10 @@ pub(crate) enum ChangeObstacle {
     AddsRemovedMember,
     /// The log does not name the initial members yet.
     FoundersNotInLog,
-    /// No quorum of the resulting voters has answered since the request (`confirmation.rs`).
+    /// A learner has nothing to store, so its disk may hang unnoticed (`disk_probes.rs`).
+    LearnerIsIdle,
+    /// No quorum of the resulting voters has answered since the request (`confirmation.rs`), or a learner has not
+    /// stored its probe.
     AwaitsAnswers,
 }
 
@@ -26,7 +29,7 @@ impl ChangeObstacle {
             | Self::StateDiverged
             | Self::AddsRemovedMember
             | Self::FoundersNotInLog => ChangeRefusal::ChangeOpen { at: last_change },
-            Self::AwaitsAnswers => ChangeRefusal::AwaitsAnswers,
+            Self::LearnerIsIdle | Self::AwaitsAnswers => ChangeRefusal::AwaitsAnswers,
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::membership::obstacle::ChangeObstacle;
 use crate::node::Node;
 use crate::port::{Action, Answer, Report, RequestError, RequestToken};
 use crate::requests::refuse;
+use bytes::Bytes;
 use driftless_codec::{EntryKind, PeerFrame};
 use driftless_raft::{
     Change, ChangeRefusal, Index, Input, Moment, NodeId, Role, Time, TransferRefusal,
@@ -110,6 +111,9 @@ impl Node {
             let refusal = obstacle.refusal(self.raft.log_terms().membership_index());
             match obstacle {
                 ChangeObstacle::FoundersNotInLog => self.publish_founders(moment, actions),
+                ChangeObstacle::LearnerIsIdle => {
+                    self.propose_own(moment, EntryKind::Noop, &[Bytes::new()], actions);
+                }
                 ChangeObstacle::AwaitsAnswers => self.end_quiescence(moment, actions),
                 _ => {}
             }
@@ -136,10 +140,13 @@ impl Node {
             Some(ChangeObstacle::AddsRemovedMember)
         } else if !members.is_founded() && !self.has_founders_in_log() {
             Some(ChangeObstacle::FoundersNotInLog)
-        } else if !forced && self.changes.confirmation.must_wait(now, &self.raft, changes) {
-            Some(ChangeObstacle::AwaitsAnswers)
-        } else {
+        } else if forced {
             None
+        } else {
+            // Both waits begin with the first attempt, so that their times do not add up.
+            let probe = self.changes.disk_probes.obstacle(now, &self.raft, changes);
+            let lacks_answers = self.changes.confirmation.must_wait(now, &self.raft, changes);
+            probe.or(lacks_answers.then_some(ChangeObstacle::AwaitsAnswers))
         }
     }
 

@@ -66,8 +66,9 @@ fn promotion_before_a_lost_disk(seed: u64, learner_was_readmitted: bool) -> Outc
     if learner_was_readmitted {
         scenario.add(5 * SECOND, Fault::WipeDisk { target: learner, is_replacement: true });
     }
-    scenario.add(10 * SECOND, Fault::StallDisk { target: learner, for_us: SECOND });
     scenario.add(10 * SECOND, change(RequestedChange::Promote));
+    // By this time, the learner has stored the entry that probes its disk.
+    scenario.add(10_020 * MILLI, Fault::StallDisk { target: learner, for_us: SECOND });
     scenario.add(10_500 * MILLI, Fault::WipeDisk { target: leader, is_replacement: true });
     scenario.add(10_500 * MILLI, Fault::PowerCut { target: learner, for_us: MILLI });
     World::of_scenario(scenario, Clients::default()).run()

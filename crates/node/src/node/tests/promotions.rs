@@ -45,6 +45,31 @@ fn a_learner_whose_disk_hangs_is_not_promoted() {
     assert_eq!(cluster.answer(1, 2), Some(&Answer::Refused(refusal)));
 }
 
+#[test]
+fn an_idle_learner_is_promoted_only_if_its_disk_works() {
+    for is_hung in [false, true] {
+        let mut cluster = with_learner();
+        if is_hung {
+            hang(&mut cluster, 2);
+        }
+        cluster.advance(10 * SECOND);
+        let before = cluster.running(1).raft().last().index;
+
+        cluster.change(1, 2, &[Change::Promote(LEARNER)], &[]);
+        cluster.advance(if is_hung { 3 * SECOND } else { SECOND / 2 });
+        let refusal = Answer::Refused(RequestError::Change(ChangeRefusal::NotCaughtUp(LEARNER)));
+        let expected = if is_hung { refusal } else { Answer::Changed };
+        assert_eq!(cluster.answer(1, 2), Some(&expected));
+
+        // One probe suffices, and the cluster still commits.
+        let appended = cluster.running(1).raft().last().index.0 - before.0;
+        assert_eq!(appended, if is_hung { 1 } else { 2 });
+        cluster.propose(1, 3, "command");
+        cluster.advance(SECOND);
+        assert!(matches!(cluster.answer(1, 3), Some(Answer::Applied { .. })));
+    }
+}
+
 /// The learner never has all committed entries, because each sync ends a fixed time after its beginning.
 #[test]
 fn a_slow_learner_is_promoted_under_steady_load_unless_it_is_ten_timeouts_behind() {

@@ -1,7 +1,7 @@
 //! Elections, transfers, changes and backlogs on links that are slow or narrow.
 
 use super::cluster::{Cluster, elected, options};
-use crate::port::{Answer, ClientRequest, Event, RequestError, RequestToken};
+use crate::port::{Answer, ClientRequest, Event, NodeOptions, RequestError, RequestToken};
 use driftless_raft::{Change, ChangeRefusal, NodeId, Role, Term, Time, TransferRefusal};
 use std::collections::BTreeMap;
 
@@ -182,6 +182,30 @@ fn distant_survivors_of_a_leader_do_not_split_their_votes_again_and_again() {
     pauses_ms.sort_unstable();
     assert!(pauses_ms[20] > 500, "the votes must split: {pauses_ms:?}");
     assert!(pauses_ms[20] < 2_500 && pauses_ms[39] < 5_000, "{pauses_ms:?}");
+}
+
+/// The manual recommends an election timeout of twenty round trips, and ranks that are two apart.
+#[test]
+fn ranks_let_distant_survivors_elect_a_leader_in_one_term() {
+    let ranked: fn(NodeId) -> NodeOptions = |id| {
+        let mut options = options(id);
+        options.raft.election_rank = 2 * (id.0 as u32 - 1);
+        options
+    };
+    for (options, has_split_votes) in [(ranked, false), (options, true)] {
+        let mut new_terms = Vec::new();
+        for seed in 0..40 {
+            let cluster = elected(3, options);
+            let (leader, followers) = (cluster.leader(), cluster.followers());
+            let mut links = SlowLinks::new(cluster, followers[0], 25 * MILLI);
+            let before = links.term_of(leader);
+            links.cluster.random = seed;
+            links.cluster.kill(leader);
+            links.advance(5 * SECOND);
+            new_terms.push(links.term_of(links.cluster.leader()).0 - before.0);
+        }
+        assert_eq!(new_terms.iter().any(|terms| *terms > 1), has_split_votes, "{new_terms:?}");
+    }
 }
 
 /// The backlog needs three election timeouts, and the leader has no quorum without the follower.

@@ -1,0 +1,65 @@
+//! Only a write shows that the disk of a learner works.
+//!
+//! A learner whose disk hangs still answers heartbeats, and in an idle cluster it has all entries. As a voter, it could
+//! block every commit. So before its promotion, the leader appends an empty entry, and waits until it is stored.
+
+use crate::membership::obstacle::ChangeObstacle;
+use crate::retry::RETRY_AFTER_US;
+use driftless_raft::{Change, Index, NodeId, Raft, Term, Time};
+use std::collections::BTreeMap;
+
+/// After this many election timeouts, the algorithm has noticed a learner that lacks the entry, and decides itself.
+const WAIT_TIMEOUTS: u64 = 2;
+
+/// The last probe of each learner.
+#[derive(Debug, Default)]
+pub(crate) struct DiskProbes(BTreeMap<NodeId, Probe>);
+
+#[derive(Debug)]
+struct Probe {
+    term: Term,
+    sent_at: Time,
+    /// The last entry before it.
+    after: Index,
+}
+
+impl DiskProbes {
+    /// Why the promotions among `changes` must wait. The requester then repeats them.
+    pub(crate) fn obstacle(
+        &mut self,
+        now: Time,
+        leader: &Raft,
+        changes: &[Change],
+    ) -> Option<ChangeObstacle> {
+        // A probe counts for long enough that the repeated request can pass all other obstacles.
+        let wait_us = WAIT_TIMEOUTS * leader.config().election_timeout_us;
+        let counts_us = 2 * (wait_us + RETRY_AFTER_US);
+        self.0
+            .retain(|_, probe| probe.term == leader.term() && now.since(probe.sent_at) < counts_us);
+
+        let last = leader.last().index;
+        let mut has_idle_learner = false;
+        let mut is_waiting = false;
+        for (id, progress) in leader.followers() {
+            let is_promoted = changes.contains(&Change::Promote(id))
+                && leader.membership().learners.contains(&id);
+            if !is_promoted || leader.answered_round(id, now).is_none() {
+                continue;
+            }
+
+            if let Some(probe) = self.0.get(&id) {
+                is_waiting |=
+                    progress.match_index() <= probe.after && now.since(probe.sent_at) < wait_us;
+            } else if progress.match_index() == last {
+                self.0.insert(id, Probe { term: leader.term(), sent_at: now, after: last });
+                has_idle_learner = true;
+            }
+        }
+
+        if has_idle_learner {
+            Some(ChangeObstacle::LearnerIsIdle)
+        } else {
+            is_waiting.then_some(ChangeObstacle::AwaitsAnswers)
+        }
+    }
+}
