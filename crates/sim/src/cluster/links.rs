@@ -19,6 +19,9 @@ use driftless_node::codec::frame::{HEADER_BYTES, frame_len};
 use driftless_node::raft::{Message, NodeId};
 use driftless_node::{Frame, LinkId};
 
+/// A packet is not lost again after this time. The end of a lasting loss is not known in advance.
+const STALL_US_MAX: u64 = 100_000_000;
+
 impl Cluster<'_> {
     /// The travel time of a frame between two members.
     fn travel_us(&mut self, [one, other]: [NodeId; 2]) -> u64 {
@@ -42,7 +45,7 @@ impl Cluster<'_> {
         let latency_us = self.scenario.latency_between_us(one, other);
         let leaves_at = connection.towards[reader as usize].free_at().max(self.now);
         let (mut stall_us, mut timeout_us) = (0, 2 * latency_us + RETRANSMISSION_US);
-        while self.is_packet_lost(leaves_at + stall_us) {
+        while stall_us < STALL_US_MAX && self.is_packet_lost(leaves_at + stall_us) {
             stall_us += timeout_us;
             timeout_us *= 2;
         }

@@ -1,14 +1,13 @@
 //! Scenarios with the shipped options on a local network. Their faults end in a [healthy majority](crate::majority).
 
 use crate::random::Random;
-use crate::scenario::mix::SLOW_SNAPSHOT_SEEDS;
 use crate::scenario::{MILLI, SECOND, Scenario};
 use driftless_node::NodeOptions;
 use driftless_node::raft::NodeId;
 use std::ops::Range;
 
 /// The seeds that always have default options.
-pub const DEFAULT_OPTIONS_SEEDS: Range<u64> = 700_000_000..SLOW_SNAPSHOT_SEEDS.start;
+pub const DEFAULT_OPTIONS_SEEDS: Range<u64> = 700_000_000..800_000_000;
 
 /// Whether the scenario of `seed` has default options. Below their range, half of all seeds do, but none of the
 /// sixteenth that checks a witness.

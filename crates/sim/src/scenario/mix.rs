@@ -4,13 +4,13 @@
 //! independently, so any two of them meet in a campaign. This drawing may change in any release.
 
 use crate::random::Random;
-use crate::scenario::defaults::has_default_options;
+use crate::scenario::defaults::{DEFAULT_OPTIONS_SEEDS, has_default_options};
 use crate::scenario::draw::KINDS;
 use crate::scenario::{Fault, MILLI, SECOND, Scenario};
 use std::ops::Range;
 
 /// The seeds that always have slow snapshots.
-pub(super) const SLOW_SNAPSHOT_SEEDS: Range<u64> = 800_000_000..900_000_000;
+const SLOW_SNAPSHOT_SEEDS: Range<u64> = DEFAULT_OPTIONS_SEEDS.end..900_000_000;
 /// The seeds that always have blocked state machines.
 const BLOCKED_MACHINE_SEEDS: Range<u64> = 900_000_000..Scenario::FIRST_DISTANT_SEED;
 

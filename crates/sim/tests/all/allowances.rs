@@ -1,9 +1,9 @@
-//! The exceptions to what a run owes: their tables in the manual, and the scenario of the open failure.
+//! The exceptions to what a run owes: their tables in the manual, and the deadlines that they forgive.
 
 use crate::support::Clients;
 use driftless_sim::internal::DEFAULT_OPTIONS_SEEDS;
-use driftless_sim::scenario::{Fault, RequestedChange, Target};
-use driftless_sim::{Allowance, AllowanceKind, Outcome, Scenario, Verdict, World};
+use driftless_sim::scenario::{Fault, MemberFault, OutageStep, RequestedChange, StepKind, Target};
+use driftless_sim::{Allowance, AllowanceKind, Outcome, Scenario, Stall, Verdict, World};
 use std::fmt::Write as _;
 
 const MILLI: u64 = 1_000;
@@ -44,6 +44,57 @@ fn the_manual_lists_each_allowance() {
         std::fs::write(MANUAL, expected).unwrap();
     } else {
         assert!(manual == expected, "run this test with UPDATE_MANUAL=1");
+    }
+}
+
+/// An outage whose last step lets no packet pass, so that no cluster can serve.
+fn outage_without_links(mut scenario: Scenario, before: &[StepKind]) -> Outcome {
+    let kinds = before.iter().copied().chain([StepKind::Loss { percent: 100 }]);
+    let step = |kind| OutageStep { follows_idle_time: false, target: Target::Member(1), kind };
+    scenario.outage = kinds.map(step).collect();
+    World::of_groups(scenario, Clients::default).run()
+}
+
+fn quiet_scenario() -> Scenario {
+    Scenario {
+        members: 3,
+        zones: 1,
+        clock_rates_ppm: vec![SECOND; 3],
+        election_timeout_us: 500 * MILLI,
+        heartbeat_interval_us: 100 * MILLI,
+        pre_vote: true,
+        check_quorum: true,
+        inflight_messages_max: 256,
+        active_us: 3 * SECOND,
+        ..Scenario::without_faults(1)
+    }
+}
+
+#[test]
+fn a_standstill_is_forgiven_only_under_extreme_settings() {
+    let slow_disk = |delay_us| StepKind::SlowDisk { on_all: false, delay_us };
+    let death = StepKind::Fail { how: MemberFault::Killed, count: 1 };
+    let tiny = Scenario { inflight_messages_max: 1, message_bytes_max: 100, ..quiet_scenario() };
+
+    for (scenario, before, allowance) in [
+        (quiet_scenario(), &[][..], None),
+        (quiet_scenario(), &[death], None),
+        (quiet_scenario(), &[slow_disk(400 * MILLI)], None),
+        (quiet_scenario(), &[slow_disk(600 * MILLI)], Some(Allowance::SlowDisksAndLinks)),
+        (quiet_scenario().on_hosts(), &[], None),
+        (tiny.clone(), &[], None),
+        (tiny.on_hosts(), &[], Some(Allowance::TinyWindow)),
+    ] {
+        let mut verdict = Verdict::default();
+        verdict.add(1, outage_without_links(scenario, before));
+
+        let stalls: Vec<_> = verdict.failures.iter().map(|(_, failure)| failure.stall).collect();
+        if let Some(allowance) = allowance {
+            assert_eq!(verdict.forgiven, [(1, allowance)]);
+            assert!(verdict.is_good(), "{:?}", verdict.failures);
+        } else {
+            assert_eq!(stalls, [Some(Stall::Service)], "{before:?}");
+        }
     }
 }
 
