@@ -259,6 +259,9 @@ fn tell(
         let (statement, command) = (allowance.statement(), arguments.command(*seed));
         print(&format!("\nseed {seed} is forgiven: {statement}\n  repeat:  {command}\n"))?;
     }
+    for allowance in verdict.report.exceeded() {
+        print(&format!("\nforgiven too often: {}\n", allowance.statement()))?;
+    }
     for situation in missing {
         print(&format!("\nnever occurred: {}\n", situation.text()))?;
     }

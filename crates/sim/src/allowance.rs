@@ -34,7 +34,7 @@ macro_rules! allowances {
                 match self { $(Self::$name => AllowanceKind::$kind,)* }
             }
 
-            /// Its highest rate, as one in so many runs. Each allowance that forgives a missed deadline has one.
+            /// Its highest rate, as one in so many runs. An allowance has one if it forgives a missed deadline.
             pub fn one_in(self) -> Option<u64> {
                 match self { $(Self::$name => $one_in,)* }
             }
@@ -56,10 +56,10 @@ allowances! {
     CutOffFromLeader: Limit, None,
         "If a voter is cut off from the leader, other members serve for it.",
         "Members forward requests only to the leader itself.";
-    OpenChange: Limit, None,
-        "A change of members that began before the faults may leave the healthy members without a quorum.",
-        "It may have been forced, or accepted just before a member failed. A healthy majority then gets one more \
-         member, and its deadline begins again.";
+    OvertakenMajority: Limit, None,
+        "If a change of members leaves the healthy members without a quorum, one more is healed, and the deadline \
+         begins again.",
+        "A change, a promotion or a move may have been under way when they were chosen.";
     ZoneCuts: Limit, None,
         "With zones, a lasting cut affects all links of a member.",
         "A leader that is cut off from a required zone cannot tell that from the loss of the zone, and must stay.";
@@ -74,11 +74,11 @@ allowances! {
         "The promotions of a hosted group are not checked after the application has changed its members.",
         "Only a move waits until a learner has applied its own addition.";
     ChangedState: Limit, None,
-        "A run in which the state of a member was changed has no lasting faults.",
-        "A diverged member refuses requests. Only separate tests change states.";
+        "A run in which the state of a member was changed has no lasting faults, and that member may refuse requests.",
+        "A diverged member must not serve. Only separate tests change states.";
 
     NoLastingFaults: Extreme, None,
-        "A run with drawn options may have no lasting faults.",
+        "A run with random options may have no lasting faults.",
         "Without pre-vote or check-quorum, a member behind a broken link may depose each leader. Zones are left to \
          the healthy majority, and witnesses have their own check. A third of the other runs goes straight from the \
          random faults to the last checks.";
@@ -86,6 +86,9 @@ allowances! {
         "A group need not serve while its working members cannot elect a leader.",
         "A full disk stores no entry, and a slow link can exceed the election timeout. A witness or a removed voter \
          with a newer log refuses its vote. A member whose host has restarted or lost its disk may not run yet.";
+    OpenChange: Extreme, None,
+        "A group need not survive a change of members while an earlier change or move is open.",
+        "The earlier change may have been forced, or accepted just before a member died.";
     UnknownHost: Extreme, None,
         "A restarted host need not start its members, unless it and another working host are initial hosts with \
          their first disks.",
@@ -93,9 +96,10 @@ allowances! {
     NeedsFailedMember: Extreme, None,
         "An operation need not end if it needs a member that does not work.",
         "It needs its target, its leader, and the leader of the metadata group. A move also needs each new host, \
-         and a majority of the target hosts.";
+         and a majority of the target hosts. A change of address waits for each member that has moved without an \
+         announcement, because neither would know the address of the other.";
     SlowElection: Extreme, None,
-        "A transfer is demanded only if its target and a working quorum have ordinary disks.",
+        "A transfer need not succeed if its target or its quorum needs a slow disk.",
         "A member with a slow disk avoids leading. If the election needs its vote, another candidate can win first.";
     NoBetterSuccessor: Extreme, None,
         "A leader may hand over to a full member if its own disk is slow or no quorum has space, and to any member \
@@ -114,11 +118,11 @@ allowances! {
         "With a typed state machine, the time until two members continue beside a lost third is not limited.",
         "That check of witnesses runs on narrow links, where the time depends on the commands of the application.";
     SlowDisksAndLinks: Extreme, Some(500),
-        "A group need not serve while a sync outlasts the election timeout and links are lossy or slow.",
+        "Hosts need not serve while a sync outlasts the election timeout, and links lose packets or are as slow.",
         "An election and its first commit then take many timeouts, and each stalled connection can end the term. \
          A member whose round trip exceeds the timeout can also win each election, and step down before any answer.";
     SlowDiskBesideFailure: Extreme, Some(1_000),
-        "Leaders may change often while a sync outlasts the election timeout and another member has failed.",
+        "Leaders may change often while a sync outlasts the election timeout, and another member has failed.",
         "If the quorum needs the slow disk, each leader hopes that the others could commit with the silent or full \
          voter, and steps down. The group must still serve between the elections.";
     TinyWindow: Extreme, Some(500),
@@ -128,9 +132,9 @@ allowances! {
          keep it full. The default window has 256 messages.";
 
     MissedPromotion: OpenFailure, Some(5_000),
-        "A group needs a recovery if its leader loses its disk before a re-admitted member has stored its promotion.",
+        "A group can need a recovery if its leader fails before a re-admitted member has stored its promotion.",
         "A member with a new disk has forgotten its votes, so it votes only once it has that entry. The other \
-         members may already need its vote.";
+         members may already need its vote, for example if the leader has lost its disk.";
 }
 
 impl Allowance {

@@ -11,7 +11,7 @@ pub struct RunReport {
     /// The number of runs that have used each allowance.
     uses: [u64; Allowance::ALL.len()],
     with_default_options: Share,
-    with_drawn_options: Share,
+    with_random_options: Share,
     /// Number of simulations.
     pub worlds: u64,
     /// Number of events in them.
@@ -42,7 +42,7 @@ impl Default for RunReport {
             counts: vec![0; Situation::ALL.len()],
             uses: [0; Allowance::ALL.len()],
             with_default_options: Share::default(),
-            with_drawn_options: Share::default(),
+            with_random_options: Share::default(),
             worlds: 0,
             events: 0,
             virtual_us: 0,
@@ -83,12 +83,12 @@ impl RunReport {
     pub(crate) fn count_progress(&mut self, has_default_options: bool, used: &UsedAllowances) {
         used.iter().for_each(|allowance| self.uses[allowance as usize] += 1);
 
-        let is_forgiven = used.iter().any(|allowance| allowance.one_in().is_some());
-        let is_demanding = self.of(Situation::ServedUnderFaults) > 0 && !is_forgiven;
+        let is_demanding =
+            self.of(Situation::ServedUnderFaults) > 0 && self.of(Situation::Forgiven) == 0;
         let share = if has_default_options {
             &mut self.with_default_options
         } else {
-            &mut self.with_drawn_options
+            &mut self.with_random_options
         };
         share.add(Share { demanding: u64::from(is_demanding), runs: 1 });
     }
@@ -108,7 +108,7 @@ impl RunReport {
             *mine += theirs;
         }
         self.with_default_options.add(other.with_default_options);
-        self.with_drawn_options.add(other.with_drawn_options);
+        self.with_random_options.add(other.with_random_options);
 
         self.worlds += other.worlds;
         self.events += other.events;
@@ -162,12 +162,12 @@ impl fmt::Display for ProgressText<'_> {
         for &allowance in Allowance::ALL {
             let uses = report.uses_of(allowance);
             if uses > 0 || !f.alternate() {
-                writeln!(f, "{uses:>12}  allowance: {}", allowance.statement())?;
+                writeln!(f, "{uses:>12}  runs used the allowance: {}", allowance.statement())?;
             }
         }
 
         let shares =
-            [("default", report.with_default_options), ("drawn", report.with_drawn_options)];
+            [("default", report.with_default_options), ("random", report.with_random_options)];
         for (options, Share { demanding, runs }) in shares {
             if runs > 0 {
                 let percent = 100.0 * demanding as f64 / runs as f64;

@@ -24,6 +24,7 @@ use crate::random::Random;
 use crate::report::RunReport;
 use crate::scenario::Sabotage;
 use crate::scenario::Scenario;
+use crate::situation::Situation;
 use crate::stall::Stall;
 use crate::system::System;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -166,6 +167,7 @@ impl<'a> Simulation<'a> {
         };
         cluster.log(|| format!("FORGIVEN: {}\n  {}", breach.detail, allowance.statement()));
         cluster.allow(allowance);
+        cluster.count(Situation::Forgiven);
         Ok(allowance)
     }
 

@@ -177,5 +177,6 @@ situations! {
     GroupImported: "restored hosts imported a group", OnHosts;
     CopyRecovered: "hosts recovered a group from copies of their disks", OnHosts;
     ServedUnderFaults: "a group had to serve while faults lasted, and did so in time", Never;
+    Forgiven: "a check was left out after a missed deadline", Never;
     ProbeServed: "a request was served under lasting faults", Never;
 }

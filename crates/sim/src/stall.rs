@@ -51,25 +51,6 @@ stalls! {
 }
 
 impl Stall {
-    /// Whether a group or an operation has only missed its deadline. No other kind can be forgiven.
-    pub(crate) fn is_delay(self) -> bool {
-        use Stall::{
-            Address, Agreement, Change, Leaders, Majority, Move, Readmission, Service, Transfer,
-        };
-        matches!(
-            self,
-            Majority
-                | Service
-                | Leaders
-                | Transfer
-                | Change
-                | Address
-                | Move
-                | Readmission
-                | Agreement
-        )
-    }
-
     /// A violation of this kind.
     pub(crate) fn because(self, why: impl Display) -> Breach {
         Breach { property: Property::Liveness, stall: Some(self), detail: why.to_string() }

@@ -161,6 +161,7 @@ fn status() -> Status {
         snapshot: None,
         low_space: false,
         is_witness: false,
+        has_lost_vote: false,
     }
 }
 

@@ -61,11 +61,15 @@ impl<M: StateMachine> Handle<M> {
     }
 
     fn check_role(&self) -> Result<(), NotReady> {
-        let id = self.status().node_id;
+        let status = self.status();
+        let id = status.node_id;
         let kind = self.shared.views.members.borrow().members.get(&id).map(|member| member.kind);
         let why = match kind {
             None => "the member waits until the cluster adds or re-admits it",
-            Some(_) if self.shared.views.readmissions.borrow().contains_key(&id) => {
+            Some(kind)
+                if self.shared.views.readmissions.borrow().contains_key(&id)
+                    || kind != MemberKind::Learner && status.has_lost_vote =>
+            {
                 "the member has a new disk, and does not vote yet"
             }
             Some(MemberKind::Learner) if self.shared.is_joining.load(Relaxed) => {

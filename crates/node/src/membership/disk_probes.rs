@@ -1,7 +1,8 @@
 //! Only a write shows that the disk of a learner works.
 //!
 //! A learner whose disk hangs still answers heartbeats, and in an idle cluster it has all entries. As a voter, it could
-//! block every commit. So before its promotion, the leader appends an empty entry, and waits until it is stored.
+//! block every commit. So a promotion waits until the learner has stored one more entry. If there is none, the leader
+//! appends an empty entry.
 
 use crate::membership::obstacle::ChangeObstacle;
 use crate::retry::RETRY_AFTER_US;
@@ -18,8 +19,8 @@ pub(crate) struct DiskProbes(BTreeMap<NodeId, Probe>);
 #[derive(Debug)]
 struct Probe {
     term: Term,
-    sent_at: Time,
-    /// The last entry before it.
+    began_at: Time,
+    /// The last entry that the learner had stored then.
     after: Index,
 }
 
@@ -34,10 +35,10 @@ impl DiskProbes {
         // A probe counts for long enough that the repeated request can pass all other obstacles.
         let wait_us = WAIT_TIMEOUTS * leader.config().election_timeout_us;
         let counts_us = 2 * (wait_us + RETRY_AFTER_US);
-        self.0
-            .retain(|_, probe| probe.term == leader.term() && now.since(probe.sent_at) < counts_us);
+        self.0.retain(|_, probe| {
+            probe.term == leader.term() && now.since(probe.began_at) < counts_us
+        });
 
-        let last = leader.last().index;
         let mut has_idle_learner = false;
         let mut is_waiting = false;
         for (id, progress) in leader.followers() {
@@ -47,13 +48,12 @@ impl DiskProbes {
                 continue;
             }
 
-            if let Some(probe) = self.0.get(&id) {
-                is_waiting |=
-                    progress.match_index() <= probe.after && now.since(probe.sent_at) < wait_us;
-            } else if progress.match_index() == last {
-                self.0.insert(id, Probe { term: leader.term(), sent_at: now, after: last });
-                has_idle_learner = true;
-            }
+            let stored = progress.match_index();
+            let probe = self.0.entry(id).or_insert_with(|| {
+                has_idle_learner |= stored == leader.last().index;
+                Probe { term: leader.term(), began_at: now, after: stored }
+            });
+            is_waiting |= stored <= probe.after && now.since(probe.began_at) < wait_us;
         }
 
         if has_idle_learner {

@@ -143,7 +143,6 @@ impl Node {
         } else if forced {
             None
         } else {
-            // Both waits begin with the first attempt, so that their times do not add up.
             let probe = self.changes.disk_probes.obstacle(now, &self.raft, changes);
             let lacks_answers = self.changes.confirmation.must_wait(now, &self.raft, changes);
             probe.or(lacks_answers.then_some(ChangeObstacle::AwaitsAnswers))

@@ -232,6 +232,7 @@ impl Node {
             snapshot: self.snapshots.newest().map(|newest| newest.last),
             low_space: self.storage.space.is_low(),
             is_witness: self.is_witness(),
+            has_lost_vote: !self.raft.may_vote(),
         }
     }
 

@@ -474,6 +474,9 @@ pub struct Status {
     pub low_space: bool,
     /// Whether this member is a witness, which votes but stores no data.
     pub is_witness: bool,
+    /// Whether this member has replaced a lost disk, and its log does not make it a voter yet. Until it has applied its
+    /// re-admission, the list of members still shows its former role.
+    pub has_lost_vote: bool,
 }
 
 /// The versions of the cluster and of one member.

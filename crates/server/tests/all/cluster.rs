@@ -326,3 +326,13 @@ async fn a_witness_serves_calls_that_need_no_data() {
     let roles: Vec<_> = members.iter().map(Member::role).collect();
     assert_eq!(roles, [pb::MemberRole::Voter, pb::MemberRole::Witness]);
 }
+
+#[tokio::test]
+async fn a_member_with_a_new_disk_does_not_list_itself_as_a_voter() {
+    let server = start().await;
+    assert_eq!(list(&server).await[0].role(), pb::MemberRole::Voter);
+
+    server.backend.lose_vote();
+    let listed = list(&server).await.remove(0);
+    assert_eq!((listed.role(), listed.is_learner), (pb::MemberRole::Learner, false));
+}

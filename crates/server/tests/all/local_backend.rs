@@ -92,6 +92,11 @@ impl LocalBackend {
         Self::with_store(Store::new())
     }
 
+    /// From now on, this member has a new disk, and has not applied its re-admission.
+    pub fn lose_vote(&self) {
+        self.status.send_modify(|status| status.has_lost_vote = true);
+    }
+
     pub fn with_store(store: Store) -> Self {
         driftless_harness::limit_test_time();
         let reader = store.reader();
@@ -108,6 +113,7 @@ impl LocalBackend {
             snapshot: None,
             low_space: false,
             is_witness: false,
+            has_lost_vote: false,
         });
         let group = Group {
             membership: Membership::of([NodeId(MEMBER)]),

@@ -105,6 +105,11 @@ impl SimMember {
         self.damage == DiskDamage::Disk
     }
 
+    /// Whether it runs on an older copy of its disk. It then stops as soon as it reaches another member.
+    pub(crate) fn has_old_copy(&self) -> bool {
+        self.lost.is_some_and(|lost| lost.incarnation == self.incarnation)
+    }
+
     pub(crate) fn new(
         id: NodeId,
         scenario: &Scenario,

@@ -8,7 +8,7 @@ use crate::majority::quorum::{healthy_voters, leading_process};
 use crate::observer::EventKind;
 use crate::property::Breach;
 use crate::system::System;
-use driftless_node::raft::{GroupId, NodeId};
+use driftless_node::raft::{GroupId, Membership, NodeId};
 use std::collections::BTreeSet;
 
 #[derive(Default)]
@@ -16,6 +16,8 @@ pub(super) struct Healthy {
     pub(super) members: BTreeSet<NodeId>,
     /// The groups that must serve.
     pub(super) groups: Vec<GroupId>,
+    /// The memberships of these groups for which the members were chosen.
+    chosen_for: Vec<Membership>,
 }
 
 impl Healthy {
@@ -30,13 +32,24 @@ impl Healthy {
         self.groups.iter().all(|group| !healthy_voters(cluster, *group, &self.members).is_empty())
     }
 
-    /// Whether the members do not suffice, and another member could be healed.
-    pub(super) fn can_grow(&self, cluster: &mut Cluster<'_>) -> bool {
-        !self.suffice(cluster) && cluster.current_members().any(|id| !self.members.contains(&id))
+    /// Whether a later change of members has left them without a quorum, and another member could be healed.
+    pub(super) fn are_overtaken(&self, cluster: &mut Cluster<'_>) -> bool {
+        !self.suffice(cluster)
+            && self.possible_memberships(cluster) != self.chosen_for
+            && cluster.current_members().any(|id| !self.members.contains(&id))
+    }
+
+    fn possible_memberships(&self, cluster: &mut Cluster<'_>) -> Vec<Membership> {
+        let mut possible = Vec::new();
+        for &group in &self.groups {
+            possible.extend(cluster.checker(group).memberships_possible(&Membership::default()));
+        }
+        possible
     }
 
     /// Heals one more member if that is needed and possible. Returns whether it has done so.
-    pub(super) fn grow(&mut self, system: &mut System<'_>) -> Result<bool, Breach> {
+    pub(super) fn heal_if_needed(&mut self, system: &mut System<'_>) -> Result<bool, Breach> {
+        self.chosen_for = self.possible_memberships(&mut system.cluster);
         Ok(!self.suffice(&mut system.cluster) && self.heal_one(system)?)
     }
 
@@ -73,6 +86,7 @@ impl Healthy {
                 self.groups.push(group);
             }
         }
+        self.chosen_for = self.possible_memberships(cluster);
         cluster.announce(EventKind::Phase, || {
             format!("the healthy majority is {}", list(&self.members))
         });

@@ -5,6 +5,7 @@
 
 use crate::cluster::Cluster;
 use crate::engine::clock::WorldTime;
+use crate::progress::deadline::LEARNER_LAG_US;
 use crate::property::{Breach, Check};
 use crate::scenario::RequestedChange;
 use crate::scenario::outage::MemberFault;
@@ -14,8 +15,6 @@ use driftless_host::host_of;
 use driftless_node::raft::{Change, GroupId, Index, NodeId};
 use std::collections::{BTreeSet, VecDeque};
 
-/// A promoted learner may lack the entries that were committed within this time.
-const LAG_US_MAX: u64 = 3_000_000;
 /// A new member has usually started and caught up after this time.
 const JOIN_US: u64 = 2_500_000;
 /// A move is watched for this time, in which a learner finishes two batches.
@@ -28,7 +27,7 @@ pub(super) struct LaggingLearner {
     earlier: BTreeSet<NodeId>,
     /// The new learners, until they are promoted.
     learners: BTreeSet<NodeId>,
-    /// The commit indexes of the last [`LAG_US_MAX`], oldest first.
+    /// The commit indexes of the last [`LEARNER_LAG_US`], oldest first.
     commits: VecDeque<(WorldTime, Index)>,
 }
 
@@ -68,7 +67,7 @@ impl LaggingLearner {
         let System { cluster, clients, operator } = system;
         let lasted_us = cluster.now - self.began_at;
         self.commits.push_back((cluster.now, cluster.checker(self.group).commit_index()));
-        self.commits.retain(|(at, _)| cluster.now - at <= LAG_US_MAX);
+        self.commits.retain(|(at, _)| cluster.now - at <= LEARNER_LAG_US);
         self.check_promotions(cluster)?;
 
         let leader = cluster.leader_of(self.group).map(|node| host_of(node.raft().id()));
@@ -77,14 +76,14 @@ impl LaggingLearner {
             for &id in self.learners.iter().filter(|_| lasted_us > JOIN_US) {
                 if !cluster.has_hosts() {
                     cluster.lasting.failed.insert(id, MemberFault::HungDisk);
-                    if lasted_us > JOIN_US + LAG_US_MAX * 4 / 3 {
+                    if lasted_us > JOIN_US + LEARNER_LAG_US * 4 / 3 {
                         operator.repeat_change(cluster, leader, Change::Promote(id));
                     }
                 }
             }
         }
 
-        let limit_us = if cluster.has_hosts() { MOVE_US } else { JOIN_US + LAG_US_MAX * 5 / 3 };
+        let limit_us = if cluster.has_hosts() { MOVE_US } else { JOIN_US + LEARNER_LAG_US * 5 / 3 };
         Ok(lasted_us > limit_us || lasted_us > JOIN_US && self.learners.is_empty())
     }
 

@@ -22,8 +22,6 @@ use crate::system::System;
 
 /// The time between two checks.
 const CHECK_US: u64 = 100_000;
-/// A healed host gets this time to start its members, before the next host is healed.
-const HOST_START_US: u64 = 500_000;
 
 /// Leads a run from its random faults through the lasting ones.
 #[derive(Default)]
@@ -60,16 +58,11 @@ impl HealthyMajority {
     /// Continues the check, and schedules the next call.
     pub(crate) fn advance(&mut self, system: &mut System<'_>) -> Check {
         let now = system.cluster.now;
-        let healing_us = if system.cluster.has_hosts() { HOST_START_US } else { 0 };
-
-        let (stage, pause_us) = match std::mem::replace(&mut self.stage, Stage::Ended) {
+        let (stage, pause_us) = match std::mem::take(&mut self.stage) {
             Stage::NotBegun => self.begin(system),
-            stage @ (Stage::Choosing | Stage::Growing) if self.healthy.grow(system)? => {
-                (stage, healing_us)
-            }
-            Stage::Choosing => self.fail_the_others(system),
+            Stage::Choosing => self.choose(system)?,
             Stage::Serving(since) => self.check_service(system, since)?,
-            Stage::Growing => (Stage::Serving(now), 0),
+            Stage::Growing => self.grow(system)?,
             Stage::Restarting => {
                 self.has_restarted = true;
                 self.healthy.restart_one(system);
@@ -100,21 +93,31 @@ impl HealthyMajority {
         (Stage::Choosing, 0)
     }
 
-    /// Keeps only the healthy members that are needed, and lets all others fail.
-    fn fail_the_others(&mut self, system: &mut System<'_>) -> Next {
+    fn choose(&mut self, system: &mut System<'_>) -> Result<Next, Breach> {
+        if self.healthy.heal_if_needed(system)? {
+            return Ok((Stage::Choosing, start_us(system)));
+        }
+
         self.healthy.keep_needed(system);
         outsiders::fail_all_but(system, &self.healthy.members);
         if system.cluster.random.chance(1, 3) {
             self.healthy.restart_one(system);
         }
-        (Stage::Serving(system.cluster.now), 0)
+        Ok((Stage::Serving(system.cluster.now), 0))
+    }
+
+    fn grow(&mut self, system: &mut System<'_>) -> Result<Next, Breach> {
+        if self.healthy.heal_if_needed(system)? {
+            return Ok((Stage::Growing, start_us(system)));
+        }
+        Ok((Stage::Serving(system.cluster.now), 0))
     }
 
     fn check_service(&mut self, system: &mut System<'_>, since: WorldTime) -> Result<Next, Breach> {
         match service::check(system, &self.healthy, since, self.without_quorum_us)? {
             Service::Pending => Ok((Stage::Serving(since), CHECK_US)),
             Service::NeedsMember => {
-                system.cluster.allow(Allowance::OpenChange);
+                system.cluster.allow(Allowance::OvertakenMajority);
                 self.without_quorum_us += system.cluster.now - since;
                 Ok((Stage::Growing, 0))
             }
@@ -128,4 +131,9 @@ impl HealthyMajority {
             }
         }
     }
+}
+
+/// The time that a healed process gets before the next one is healed. A host must first start its members.
+fn start_us(system: &System<'_>) -> u64 {
+    if system.cluster.has_hosts() { 500_000 } else { 0 }
 }

@@ -61,6 +61,7 @@ fn intact_members(
         let raft = node.raft();
         if healthy.contains(&member.id)
             && member.damage != DiskDamage::Disk
+            && !member.has_old_copy()
             && !node.is_damaged()
             && raft.may_vote()
         {

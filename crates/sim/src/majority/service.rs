@@ -57,7 +57,7 @@ pub(super) fn check(
 
     // A slow clock delays only the failure, so that it never lengthens the time without a quorum.
     let waited_us = cluster.now - since;
-    if waited_us >= deadline::majority_us(cluster) + detours_us && healthy.can_grow(cluster) {
+    if waited_us >= deadline::majority_us(cluster) + detours_us && healthy.are_overtaken(cluster) {
         return Ok(Service::NeedsMember);
     }
 

@@ -158,9 +158,9 @@ impl Operator {
         !self.address_changes.is_empty()
     }
 
-    /// The members whose new addresses are not committed yet, without those that the operator holds back.
-    pub(crate) fn members_with_new_addresses(&self) -> impl Iterator<Item = NodeId> {
-        self.address_changes.iter().filter(|(_, how)| !self.holds_back(**how)).map(|(id, _)| *id)
+    /// The members whose new addresses are not committed yet, and whether the operator holds each change back.
+    pub(crate) fn members_with_new_addresses(&self) -> impl Iterator<Item = (NodeId, bool)> {
+        self.address_changes.iter().map(|(id, how)| (*id, self.holds_back(*how)))
     }
 
     /// Whether all requests are answered and all addresses are committed.

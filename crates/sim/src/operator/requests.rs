@@ -8,6 +8,7 @@ use crate::engine::event::{FaultEnd, OperatorEvent, Phase, SimEvent};
 use crate::engine::network::{Process, Replica};
 use crate::operator::{ChangeReason, OperatorAction, OperatorRequest};
 use crate::operator::{Operator, tolerates_loss};
+use crate::progress::deadline;
 use crate::property::{Breach, ensure};
 use crate::random::Random;
 use crate::scenario::{RequestedChange, Target};
@@ -274,8 +275,7 @@ impl Operator {
         cluster
             .log_about(receiver, |name| format!("the operator requests from {name}: {action:?}"));
         let request_timeout_us = match action {
-            // A new member may need a long log, sent one entry at a time.
-            _ if must_succeed => cluster.scenario.patience_us * 30,
+            _ if must_succeed => deadline::last_change_us(&cluster.scenario),
             OperatorAction::Probe(_) => {
                 cluster.scenario.patience_us * 2 + cluster.lasting.delays_us() * 20
             }

@@ -40,10 +40,11 @@ pub(super) fn operations_ended(cluster: &Cluster<'_>, operator: &Operator) -> Co
     }
 
     let has_leader = serving_leader(cluster, main_group).is_some();
-    for id in operator.members_with_new_addresses() {
+    for (id, is_held_back) in operator.members_with_new_addresses() {
         let members = describe_group(cluster, main_group);
         let why = format!("the address of member {id} is not committed.{members}");
-        unfinished(cluster, has_leader && works(cluster, id), Stall::Address.because(why))?;
+        let can_end = has_leader && works(cluster, id) && !is_held_back;
+        unfinished(cluster, can_end, Stall::Address.because(why))?;
     }
     Ok(())
 }
@@ -126,6 +127,7 @@ impl LastRequests {
                 .leader_of(group)
                 .is_some_and(|node| !works(cluster, host_of(node.raft().id())))
         {
+            cluster.allow(Allowance::NeedsFailedMember);
             *self = Self::Ended;
         }
         let (stall, why) = match *self {

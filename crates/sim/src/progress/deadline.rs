@@ -1,4 +1,6 @@
 //! The time limits of all checks of progress. Each follows from the options and the faults of its run.
+//!
+//! A single request has the timeout of its client instead, which is the `patience_us` of the scenario.
 
 use crate::cluster::Cluster;
 use crate::scenario::Scenario;
@@ -10,6 +12,9 @@ pub(crate) const MAJORITY_TIMEOUTS: u64 = 15;
 
 /// How late an event may reach a subscriber after all faults. It is less than the time after which a port ends a waiter.
 pub(crate) const EVENT_US: u64 = 20_000_000;
+
+/// A promoted learner may lack the entries that were committed within this time.
+pub(crate) const LEARNER_LAG_US: u64 = 3_000_000;
 
 /// The time in which a healthy majority serves, on exact clocks.
 pub(crate) fn majority_us(cluster: &Cluster<'_>) -> u64 {
@@ -70,6 +75,11 @@ pub(crate) fn recovery_us(scenario: &Scenario) -> u64 {
     const IDLE_TIMEOUTS: u64 = 200;
     let timeouts = if scenario.has_hosts() { IDLE_TIMEOUTS } else { 0 };
     scenario.settle_us + timeouts * scenario.election_timeout_us
+}
+
+/// The time for the last change of members after the faults. A new member may need a long log, sent one entry at a time.
+pub(crate) fn last_change_us(scenario: &Scenario) -> u64 {
+    30 * scenario.patience_us
 }
 
 /// The time in which a new group starts after the faults.

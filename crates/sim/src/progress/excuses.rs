@@ -2,44 +2,48 @@
 
 use crate::allowance::Allowance;
 use crate::cluster::Cluster;
-use crate::engine::event::Phase;
+use crate::progress::working::works;
 use crate::scenario::Scenario;
 use crate::stall::Stall;
 use driftless_node::raft::{GroupId, NodeId, Raft};
 
+/// With this many uncommitted entries, a call through a tiny window times out long before its commit.
+const BACKLOG_MIN: u64 = 50;
+
 /// The allowance that forgives `stall` in the current state of the cluster, if there is one.
 pub(crate) fn excuse(cluster: &Cluster<'_>, stall: Stall) -> Option<Allowance> {
-    let mut groups = cluster.workload_groups().into_iter().chain([cluster.main_group()]);
-    if stall.is_delay() && groups.any(|group| waits_for_missed_promotion(cluster, group)) {
+    let Cluster { scenario, lasting, .. } = cluster;
+    let groups = || cluster.workload_groups().into_iter().chain([cluster.main_group()]);
+    let is_stuck = groups().any(|group| waits_for_missed_promotion(cluster, group));
+    if is_stuck && matches!(stall, Stall::Majority | Stall::Service | Stall::Agreement) {
         return Some(Allowance::MissedPromotion);
     }
-
-    let scenario = &cluster.scenario;
-    if scenario.has_default_options || !stall.is_delay() {
-        None
-    } else if cluster.phase == Phase::Outage {
-        excuse_in_outage(cluster, stall)
-    } else {
-        let is_distant = scenario.latency_spread_us > 0;
-        (stall == Stall::Agreement && has_tiny_window(scenario) && is_distant)
-            .then_some(Allowance::TinyWindow)
+    if scenario.has_default_options {
+        return None;
     }
-}
 
-fn excuse_in_outage(cluster: &Cluster<'_>, stall: Stall) -> Option<Allowance> {
-    let Cluster { scenario, lasting, .. } = cluster;
-    let has_slow_disk = lasting.disk_us.values().any(|us| *us > scenario.election_timeout_us);
-    let has_slow_link = lasting.failed.keys().any(|id| lasting.link_us(*id) > 0);
+    let timeout_us = scenario.election_timeout_us;
+    let has_slow_disk =
+        lasting.disk_us.iter().any(|(id, us)| *us > timeout_us && works(cluster, *id));
+    let has_slow_link = lasting.failed.keys().any(|id| 2 * lasting.link_us(*id) > timeout_us);
     let has_loss = lasting.loss_percent.is_some();
+    let is_distant = scenario.latency_spread_us > 0;
+    let has_backlog = groups()
+        .filter_map(|group| cluster.leader_of(group))
+        .any(|leader| leader.raft().last().index.0 >= leader.raft().commit_index().0 + BACKLOG_MIN);
 
-    if has_tiny_window(scenario) && has_loss {
-        Some(Allowance::TinyWindow)
-    } else if has_slow_disk && (has_loss || has_slow_link) {
-        Some(Allowance::SlowDisksAndLinks)
-    } else if has_slow_disk && !lasting.failed.is_empty() && stall == Stall::Leaders {
-        Some(Allowance::SlowDiskBesideFailure)
-    } else {
-        None
+    match stall {
+        Stall::Service if has_tiny_window(scenario) && has_loss => Some(Allowance::TinyWindow),
+        Stall::Agreement if has_tiny_window(scenario) && is_distant && has_backlog => {
+            Some(Allowance::TinyWindow)
+        }
+        Stall::Service if scenario.has_hosts() && has_slow_disk && (has_loss || has_slow_link) => {
+            Some(Allowance::SlowDisksAndLinks)
+        }
+        Stall::Leaders if has_slow_disk && !lasting.failed.is_empty() => {
+            Some(Allowance::SlowDiskBesideFailure)
+        }
+        _ => None,
     }
 }
 

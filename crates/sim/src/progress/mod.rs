@@ -3,7 +3,7 @@
 //! 1. **With default options, a healthy majority serves within fifteen election timeouts**, whatever the other
 //!    members do. [`majority`](crate::majority) checks that.
 //! 2. **With any options, a working majority serves in the end**, even if it is slow and the others have failed.
-//!    Its operations end too, and its leader stays. [`outage`](crate::outage) checks that.
+//!    It also completes the requests of the operator, and keeps its leader. [`outage`](crate::outage) checks that.
 //! 3. **Once all faults have ended, everything ends**: each request, each operation, and each difference between
 //!    the members. [`checks`](crate::checks) has these last phases.
 //!

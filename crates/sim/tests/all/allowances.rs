@@ -74,14 +74,16 @@ fn quiet_scenario() -> Scenario {
 fn a_standstill_is_forgiven_only_under_extreme_settings() {
     let slow_disk = |delay_us| StepKind::SlowDisk { on_all: false, delay_us };
     let death = StepKind::Fail { how: MemberFault::Killed, count: 1 };
+    let hosts = || quiet_scenario().on_hosts();
     let tiny = Scenario { inflight_messages_max: 1, message_bytes_max: 100, ..quiet_scenario() };
 
     for (scenario, before, allowance) in [
         (quiet_scenario(), &[][..], None),
         (quiet_scenario(), &[death], None),
-        (quiet_scenario(), &[slow_disk(400 * MILLI)], None),
-        (quiet_scenario(), &[slow_disk(600 * MILLI)], Some(Allowance::SlowDisksAndLinks)),
-        (quiet_scenario().on_hosts(), &[], None),
+        (quiet_scenario(), &[slow_disk(600 * MILLI)], None),
+        (hosts(), &[], None),
+        (hosts(), &[slow_disk(400 * MILLI)], None),
+        (hosts(), &[slow_disk(600 * MILLI)], Some(Allowance::SlowDisksAndLinks)),
         (tiny.clone(), &[], None),
         (tiny.on_hosts(), &[], Some(Allowance::TinyWindow)),
     ] {

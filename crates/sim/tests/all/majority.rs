@@ -35,13 +35,15 @@ fn campaign(seeds: u64, adapt: fn(Scenario) -> Scenario) {
     assert_eq!(verdict.failures, []);
     assert_eq!(verdict.report.exceeded(), []);
     assert!(verdict.report.of(Situation::ProbeServed) > 0);
-    for &allowance in Allowance::ALL.iter().filter(|it| it.kind() == AllowanceKind::Extreme) {
+    for &allowance in
+        Allowance::ALL.iter().filter(|allowance| allowance.kind() == AllowanceKind::Extreme)
+    {
         assert_eq!(verdict.report.uses_of(allowance), 0, "{allowance:?}");
     }
 }
 
 #[test]
-fn only_a_campaign_with_drawn_options_requires_all_situations() {
+fn only_a_campaign_with_random_options_requires_all_situations() {
     let do_nothing = |_| Outcome { report: RunReport::default(), trace: 0, failure: None };
     let verdict = |from| Campaign::new(from, WORLDS_TO_MEET_ALL).run_scenarios(do_nothing, |_| {});
 

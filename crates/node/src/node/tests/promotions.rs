@@ -34,15 +34,17 @@ fn probe(cluster: &mut Cluster) -> bool {
 
 #[test]
 fn a_learner_whose_disk_hangs_is_not_promoted() {
-    let mut cluster = with_learner();
-    hang(&mut cluster, 2);
-    write_and_wait(&mut cluster);
-    cluster.advance(2 * SECOND);
+    for since_write_us in [0, SECOND / 2, 2 * SECOND] {
+        let mut cluster = with_learner();
+        hang(&mut cluster, 2);
+        write_and_wait(&mut cluster);
+        cluster.advance(since_write_us);
 
-    cluster.change(1, 2, &[Change::Promote(LEARNER)], &[]);
-    cluster.advance(SECOND);
-    let refusal = RequestError::Change(ChangeRefusal::NotCaughtUp(LEARNER));
-    assert_eq!(cluster.answer(1, 2), Some(&Answer::Refused(refusal)));
+        cluster.change(1, 2, &[Change::Promote(LEARNER)], &[]);
+        cluster.advance(3 * SECOND);
+        let refusal = RequestError::Change(ChangeRefusal::NotCaughtUp(LEARNER));
+        assert_eq!(cluster.answer(1, 2), Some(&Answer::Refused(refusal)), "{since_write_us}");
+    }
 }
 
 #[test]

@@ -17,6 +17,8 @@ impl<B: Backend> LocalMember<B> {
             // A new member that has not received any entries yet.
             return self.identity().members.clone();
         }
+
+        let status = self.backend().status();
         let text = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
         let member = |(id, member): (NodeId, driftless::Member)| {
             let id = id.0;
@@ -28,6 +30,9 @@ impl<B: Backend> LocalMember<B> {
             }
             listed.is_learner = member.kind == MemberKind::Learner && learners.contains(&id);
             listed.role = match member.kind {
+                MemberKind::Voter if id == status.node_id.0 && status.has_lost_vote => {
+                    pb::MemberRole::Learner
+                }
                 MemberKind::Voter => pb::MemberRole::Voter,
                 MemberKind::Learner => pb::MemberRole::Learner,
                 MemberKind::Witness => pb::MemberRole::Witness,
