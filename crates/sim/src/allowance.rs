@@ -60,6 +60,10 @@ allowances! {
         "If a change of members leaves the healthy members without a quorum, one more is healed, and the deadline \
          begins again.",
         "A change, a promotion or a move may have been under way when they were chosen.";
+    WitnessAhead: Limit, None,
+        "If a healthy witness gets newer entries than each healthy data voter, one more member is healed, and the \
+         deadline begins again.",
+        "A failing leader may still reach the witness alone. The witness then refuses its vote, and cannot lead.";
     ZoneCuts: Limit, None,
         "With zones, a lasting cut affects all links of a member.",
         "A leader that is cut off from a required zone cannot tell that from the loss of the zone, and must stay.";

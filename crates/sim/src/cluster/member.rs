@@ -105,9 +105,12 @@ impl SimMember {
         self.damage == DiskDamage::Disk
     }
 
-    /// Whether it runs on an older copy of its disk. It then stops as soon as it reaches another member.
-    pub(crate) fn has_old_copy(&self) -> bool {
-        self.lost.is_some_and(|lost| lost.incarnation == self.incarnation)
+    /// Whether its disk was wiped or is an older copy, and the member does not know that. It then stops as soon as it
+    /// reaches another member.
+    pub(crate) fn has_unnoticed_loss(&self) -> bool {
+        self.lost.is_some_and(|lost| {
+            lost.incarnation == self.incarnation || self.start_mode != StartMode::ReplaceDisk
+        })
     }
 
     pub(crate) fn new(

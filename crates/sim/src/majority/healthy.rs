@@ -1,10 +1,11 @@
 //! Chooses the healthy members, and the groups that they must serve.
 
+use crate::allowance::Allowance;
 use crate::cluster::Cluster;
 use crate::describe::list;
 use crate::faults::processes::crash;
 use crate::majority::outsiders;
-use crate::majority::quorum::{healthy_voters, leading_process};
+use crate::majority::quorum::{healthy_voters, leading_process, witness_is_ahead};
 use crate::observer::EventKind;
 use crate::property::Breach;
 use crate::system::System;
@@ -32,11 +33,17 @@ impl Healthy {
         self.groups.iter().all(|group| !healthy_voters(cluster, *group, &self.members).is_empty())
     }
 
-    /// Whether a later change of members has left them without a quorum, and another member could be healed.
-    pub(super) fn are_overtaken(&self, cluster: &mut Cluster<'_>) -> bool {
-        !self.suffice(cluster)
-            && self.possible_memberships(cluster) != self.chosen_for
-            && cluster.current_members().any(|id| !self.members.contains(&id))
+    /// If the members have ceased to suffice, and another member could be healed: the allowance for its cause.
+    pub(super) fn allowance_to_grow(&self, cluster: &mut Cluster<'_>) -> Option<Allowance> {
+        let has_others = cluster.current_members().any(|id| !self.members.contains(&id));
+        if self.suffice(cluster) || !has_others {
+            None
+        } else if self.possible_memberships(cluster) != self.chosen_for {
+            Some(Allowance::OvertakenMajority)
+        } else {
+            let is_ahead = witness_is_ahead(cluster, cluster.main_group(), &self.members);
+            is_ahead.then_some(Allowance::WitnessAhead)
+        }
     }
 
     fn possible_memberships(&self, cluster: &mut Cluster<'_>) -> Vec<Membership> {

@@ -11,7 +11,6 @@ mod outsiders;
 mod quorum;
 mod service;
 
-use crate::allowance::Allowance;
 use crate::engine::clock::WorldTime;
 use crate::engine::event::{FaultEvent, Phase, SimEvent};
 use crate::majority::healthy::Healthy;
@@ -29,7 +28,7 @@ pub(crate) struct HealthyMajority {
     stage: Stage,
     healthy: Healthy,
     has_restarted: bool,
-    /// How long the healthy members were no quorum, because a change of members had overtaken their choice.
+    /// How long the healthy members were no quorum after their choice.
     without_quorum_us: u64,
 }
 
@@ -42,7 +41,7 @@ enum Stage {
     Choosing,
     /// The healthy voters must serve requests that are sent from this time on.
     Serving(WorldTime),
-    /// A change of members was under way, so further members are healed. Then they must serve.
+    /// They have ceased to be a quorum, so further members are healed. Then they must serve.
     Growing,
     /// A healthy member restarts. Then they must serve again.
     Restarting,
@@ -117,7 +116,6 @@ impl HealthyMajority {
         match service::check(system, &self.healthy, since, self.without_quorum_us)? {
             Service::Pending => Ok((Stage::Serving(since), CHECK_US)),
             Service::NeedsMember => {
-                system.cluster.allow(Allowance::OvertakenMajority);
                 self.without_quorum_us += system.cluster.now - since;
                 Ok((Stage::Growing, 0))
             }

@@ -46,6 +46,20 @@ pub(super) fn healthy_voters(
     voters.map(|(_, voter)| voter.replica).collect()
 }
 
+/// Whether a healthy witness of `group` has a newer log than each healthy data voter, and so refuses its vote.
+pub(super) fn witness_is_ahead(
+    cluster: &Cluster<'_>,
+    group: GroupId,
+    healthy: &BTreeSet<NodeId>,
+) -> bool {
+    let intact = intact_members(cluster, group, healthy);
+    let newest = |has_role: fn(&Membership, NodeId) -> bool| {
+        let voters = intact.iter().filter(|(id, voter)| has_role(&voter.membership, **id));
+        voters.map(|(_, voter)| voter.last).max()
+    };
+    newest(Membership::may_lead).is_some_and(|last| newest(Membership::is_witness) > Some(last))
+}
+
 pub(super) fn leading_process(cluster: &Cluster<'_>, group: GroupId) -> Option<NodeId> {
     cluster.leader_of(group).map(|leader| host_of(leader.raft().id()))
 }
@@ -61,7 +75,7 @@ fn intact_members(
         let raft = node.raft();
         if healthy.contains(&member.id)
             && member.damage != DiskDamage::Disk
-            && !member.has_old_copy()
+            && !member.has_unnoticed_loss()
             && !node.is_damaged()
             && raft.may_vote()
         {

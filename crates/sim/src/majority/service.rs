@@ -19,7 +19,7 @@ use driftless_node::raft::GroupId;
 pub(super) enum Service {
     Done,
     Pending,
-    /// The healthy members are no quorum any more, because a change of members was under way.
+    /// The healthy members are no quorum any more, for a cause that has an allowance.
     NeedsMember,
 }
 
@@ -57,7 +57,10 @@ pub(super) fn check(
 
     // A slow clock delays only the failure, so that it never lengthens the time without a quorum.
     let waited_us = cluster.now - since;
-    if waited_us >= deadline::majority_us(cluster) + detours_us && healthy.are_overtaken(cluster) {
+    if waited_us >= deadline::majority_us(cluster) + detours_us
+        && let Some(allowance) = healthy.allowance_to_grow(cluster)
+    {
+        cluster.allow(allowance);
         return Ok(Service::NeedsMember);
     }
 
