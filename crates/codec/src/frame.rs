@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | 0 | 4 | length of the whole frame, header included |
 //! | 4 | 4 | CRC32C of everything from offset 8 |
-//! | 8 | 1 | format version, [`FRAME_VERSION`] |
+//! | 8 | 1 | format version, `FRAME_VERSION` |
 //! | 9 | 1 | kind |
 //! | 10 | 2 | in a hello and its answer the newest [version](crate::Version) that the sender supports, else zero |
 //! | 12 | 8 | group |

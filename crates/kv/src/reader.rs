@@ -392,7 +392,7 @@ impl Reader {
         self.prev_kvs_within(events, usize::MAX)
     }
 
-    /// Like [`Self::prev_kvs_unloaded`], but takes no further event once it has copied `bytes_max`.
+    /// Like `prev_kvs_unloaded`, but takes no further event once it has copied `bytes_max`.
     pub fn prev_kvs_within<'a>(
         &self,
         events: impl IntoIterator<Item = &'a Event>,

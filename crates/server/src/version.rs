@@ -1,6 +1,6 @@
 //! The version of etcd whose API the server implements.
 
-/// [`ETCD_VERSION`] as a literal, for `concat!`.
+/// `ETCD_VERSION` as a literal, for `concat!`.
 #[macro_export]
 macro_rules! etcd_version {
     () => {

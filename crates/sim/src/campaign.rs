@@ -16,7 +16,7 @@ pub const WORLDS_TO_MEET_ALL: u64 = 1_000;
 
 /// A range of seeds to simulate.
 ///
-/// Here, `Clients` is the [`Workload`] of `examples/registers`.
+/// Here, `Clients` is the [`Workload`](crate::Workload) of `examples/registers`.
 ///
 /// ```
 /// # #[path = "../tests/all/support/mod.rs"] mod registers;

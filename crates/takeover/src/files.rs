@@ -16,7 +16,7 @@ pub struct Files {
     pub log: EtcdLog,
     /// Whether etcd is locked out.
     pub is_fenced: bool,
-    /// The stored promise. [`Files::promise`] adds the two logs to it.
+    /// The stored promise. `Files::promise` adds the two logs to it.
     pub stored: Promise,
     /// The log of Driftless, if the member has joined or created a cluster.
     pub node: Option<NodeLog>,

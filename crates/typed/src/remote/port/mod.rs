@@ -54,7 +54,7 @@ pub trait PortMember {
     fn client_address(&self, peer_address: &str) -> String;
     /// Calls [`admit`](crate::admit).
     fn admit(&self, command: Bytes, origin: Origin) -> Result<Admitted, CallError>;
-    /// Calls [`Reader::cursor`](crate::Reader::cursor).
+    /// Calls [`cursor_of`](crate::cursor_of).
     fn cursor(&self, topic: &[u8], after: Option<u64>) -> Cursor;
     /// Proposes an entry, or without one requests a read barrier. [`Port::answered`] follows later.
     fn request(&mut self, ticket: Ticket, entry: Option<Bytes>, deadline: Time);
