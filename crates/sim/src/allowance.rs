@@ -1,4 +1,4 @@
-//! The one list of the exceptions to what a run [owes](crate::progress).
+//! The allowances: all exceptions to the simulator's [checks of progress](crate::progress).
 //!
 //! A check that makes an exception names it with `Cluster::allow`, so that a search can count the runs that have
 //! needed it. The tables of `docs/contributors/simulation.md` are generated from this list.
@@ -29,7 +29,7 @@ macro_rules! allowances {
             /// All of them, in the order of the report.
             pub const ALL: &'static [Self] = &[$(Self::$name),*];
 
-            /// Its kind.
+            /// The kind of this allowance.
             pub fn kind(self) -> AllowanceKind {
                 match self { $(Self::$name => AllowanceKind::$kind,)* }
             }
@@ -39,12 +39,12 @@ macro_rules! allowances {
                 match self { $(Self::$name => $one_in,)* }
             }
 
-            /// What it allows, in one sentence.
+            /// The statement of this allowance, in one sentence.
             pub fn statement(self) -> &'static str {
                 match self { $(Self::$name => $statement,)* }
             }
 
-            /// Why it exists.
+            /// The reason for this allowance.
             pub fn reason(self) -> &'static str {
                 match self { $(Self::$name => $reason,)* }
             }
@@ -110,8 +110,8 @@ allowances! {
          if it does not work.",
         "There may be no better successor.";
     LongStall: Extreme, None,
-        "Leaders are counted anew after lost packets have stalled a connection for an election timeout.",
-        "The followers cannot tell that from a failure of the leader.";
+        "The count of leader changes restarts if packet loss stalls a connection for an election timeout.",
+        "A follower cannot distinguish such a stall from a failed leader.";
     SlowDigests: Extreme, None,
         "A host may miss its comparisons while a sync can take longer than their interval of 3 s.",
         "A simulated digest takes as long as a sync, so the report of the absence is true.";

@@ -21,7 +21,7 @@ pub(crate) fn majority_us(cluster: &Cluster<'_>) -> u64 {
     MAJORITY_TIMEOUTS * cluster.scenario.election_timeout_us
 }
 
-/// The same time on the slowest clock. A failed leader keeps its clock, and times its hand-over with it.
+/// The deadline of a healthy majority on the slowest clock. A failed leader measures its hand-over on its own clock.
 pub(crate) fn majority_on_slowest_clock_us(cluster: &Cluster<'_>) -> u64 {
     const EXACT_PPM: u64 = 1_000_000;
     let running = cluster.members.values().filter(|process| process.running.is_some());

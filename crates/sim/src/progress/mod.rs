@@ -1,4 +1,4 @@
-//! What a run owes its clients. There are three rules.
+//! The three rules of progress that a simulated cluster must keep.
 //!
 //! 1. **With default options, a healthy majority serves within fifteen election timeouts**, whatever the other
 //!    members do. [`majority`](crate::majority) checks that.
