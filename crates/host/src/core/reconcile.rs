@@ -51,8 +51,9 @@ impl HostCore {
         let Some(resume_at) = self.resume_at else { return };
         let node = self.metadata_node();
         // Only another host can tell this disk from an old copy, and it does so in its handshake. So the wait
-        // begins with the first connection.
-        if node.reached().is_empty() || self.shared.is_superseded {
+        // begins with the first connection. A host that has joined since this disk was in use may know no newer disk.
+        let is_checked = node.reached().keys().any(|host| node.raft().membership().contains(*host));
+        if !is_checked || self.shared.is_superseded {
             let wait_us = RESUME_TIMEOUTS * self.shared.election_timeout_us();
             self.resume_at = Some(self.shared.now.after(wait_us));
             return;

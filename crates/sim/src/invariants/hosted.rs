@@ -169,6 +169,10 @@ impl HostedGroups {
         Ok(())
     }
 
+    pub(crate) fn has_old_copy(&self) -> bool {
+        !self.old_copies.is_empty()
+    }
+
     pub(crate) fn disk_wiped(&mut self, host: NodeId) {
         self.old_copies.remove(&host);
         for id in self.slots_of(host).into_values() {

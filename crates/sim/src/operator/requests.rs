@@ -166,7 +166,8 @@ impl Operator {
         is_witness: bool,
     ) -> Option<NodeId> {
         let id = NodeId(self.next_member);
-        if id.0 > MEMBERS_MAX {
+        // A new host cannot detect an old copy. As the leader of the metadata group, it would let that copy serve.
+        if id.0 > MEMBERS_MAX || cluster.has_hosts() && cluster.hosted.has_old_copy() {
             return None;
         }
         self.next_member += 1;

@@ -3,6 +3,8 @@
 use super::{Command, Counter, Hosts, add, create, ids, start, stop_all};
 use driftless::{GroupError, GroupId, NodeId, Typed};
 use driftless_harness::{TIMEOUT, reserve_address};
+use std::process;
+use std::time::Duration;
 
 #[tokio::test]
 async fn hosts_that_restart_without_a_majority_resume_their_groups_but_no_deleted_one() {
@@ -26,6 +28,38 @@ async fn hosts_that_restart_without_a_majority_resume_their_groups_but_no_delete
     create(&hosts[0], [2], &[1]).await;
     assert_eq!(add(&hosts[0], 2, 7).await, 7);
     stop_all(hosts.into_iter().chain([third])).await;
+}
+
+#[tokio::test]
+async fn an_old_copy_of_a_host_resumes_no_group_beside_a_host_that_has_joined_later() {
+    let cluster = Hosts::new(3);
+    let mut hosts = cluster.start_all();
+    create(&hosts[0], [0], &[1]).await;
+    add(&hosts[0], 0, 1).await;
+
+    let (original, copy) = (cluster.cluster.directory_of(1), cluster.cluster.directory_of(9));
+    hosts.remove(0).stop().await;
+    let copied = process::Command::new("cp").arg("-r").args([&original, &copy]).status();
+    assert!(copied.unwrap().success());
+    let first = cluster.start(1);
+    assert_eq!(add(&first, 0, 1).await, 2);
+    first.stop().await;
+
+    let joining = cluster.lone_builder::<0>(4).member(NodeId(4), reserve_address());
+    let fourth = start(joining.join_through(&cluster.cluster.addresses[1]));
+    fourth.groups().await.unwrap();
+    stop_all(hosts).await;
+
+    // The second start finds the fourth host among the stored peers.
+    std::fs::remove_dir_all(&original).unwrap();
+    std::fs::rename(copy, original).unwrap();
+    for _ in 0..2 {
+        let old = cluster.start(1).with_timeout(Duration::from_secs(3));
+        let group = old.group::<Typed<Counter>>(GroupId(0)).await;
+        assert!(group.is_err(), "the group has lost a command, and runs");
+        old.stop().await;
+    }
+    fourth.stop().await;
 }
 
 #[tokio::test]
