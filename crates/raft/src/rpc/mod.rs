@@ -56,7 +56,9 @@ impl Raft {
             self.refuse_vote_for_leader(context, from, message);
             return Ok(());
         }
-        if matches!(message, Message::Read { .. }) {
+        // A leader that asks for a vote no longer leads, and may not win again.
+        let is_leader_gone = asks_for_vote && role.known_leader(server) == Some(from);
+        if is_leader_gone || matches!(message, Message::Read { .. }) {
             role.wake_up(&server.config, context.moment);
         }
         // Rule SA.2: if a request or response contains a term > current_term, set current_term to

@@ -77,6 +77,16 @@ fn qu_3_a_follower_that_is_asked_for_its_vote_wakes_its_leader() {
     assert_eq!(sent(&me.hear(CAROL, pre_vote(2))).len(), 1, "once is enough");
 }
 
+/// The former leader may never win, for example because its disk hangs.
+#[test]
+fn a_quiesced_follower_campaigns_after_its_leader_has_asked_for_a_vote() {
+    let mut me = member();
+    me.hear(BOB, append(1, at(0, 0), &[], 0));
+    me.hear(BOB, Message::Quiesce { term: Term(1) });
+    me.hear(BOB, pre_vote(2));
+    assert!(me.raft.deadline().is_some(), "it would wait for ever");
+}
+
 /// The link to Carol stays cut, so this member never learns the zone of her new disk.
 #[test]
 fn a_zone_counts_again_when_another_leader_has_readmitted_its_member() {
