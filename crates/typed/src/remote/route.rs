@@ -12,7 +12,7 @@ const HOST_PREFIX: &str = " (host ";
 #[derive(Default)]
 pub(super) struct Route {
     given: Vec<String>,
-    /// The addresses in the last welcome of any member.
+    /// The addresses in the last welcome that has named a leader, and in all later ones.
     learnt: Vec<(u64, String)>,
     /// The address that was tried last.
     last: Option<String>,
@@ -179,10 +179,16 @@ impl Route {
     }
 
     pub(super) fn learn(&mut self, welcome: &Welcome) {
-        // A member that has just started may not know any yet.
-        if !welcome.members.is_empty() {
-            self.learnt.clone_from(&welcome.members);
+        // A member without a leader may be far behind, and one that has just started may not know any members yet.
+        if welcome.leader.is_some() && !welcome.members.is_empty() {
+            self.learnt.clear();
         }
+        for member in &welcome.members {
+            if !self.learnt.contains(member) {
+                self.learnt.push(member.clone());
+            }
+        }
+
         let last = self.last.as_deref().unwrap_or_default();
         self.has_reached_directly |=
             welcome.members.iter().any(|(_, address)| is_same(address, last));
@@ -245,6 +251,22 @@ mod tests {
             }
         }
         assert_eq!(used, [3, 1, 2]);
+    }
+
+    /// Members 1 and 2 are cut off from the leader, and only member 1 has learnt that member 3 was added.
+    #[test]
+    fn a_member_without_a_leader_does_not_make_the_client_forget_an_address() {
+        let mut route = Route::new(["1", "2"].map(str::to_owned).into());
+        let mut tried = Vec::new();
+        for _ in 0..3 {
+            let member: u64 = route.next().unwrap().0.parse().unwrap();
+            tried.push(member);
+            let members = (1..=if member == 2 { 2 } else { 3 }).map(|id| (id, id.to_string()));
+            let welcome = Welcome { member, members: members.collect(), ..Welcome::default() };
+            route.learn(&welcome);
+            assert!(route.accepts(&welcome));
+        }
+        assert_eq!(tried, [1, 2, 3]);
     }
 
     /// All members name one leader, which applies nothing, and up to three followers cannot serve either.
