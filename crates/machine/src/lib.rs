@@ -68,6 +68,15 @@ pub struct Failure {
     pub why: String,
 }
 
+/// A hash of one reply: see [`StateMachine::reply_digests`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplyDigest {
+    /// The command of the batch, counted from 0.
+    pub command: usize,
+    /// The hash.
+    pub digest: u64,
+}
+
 /// Why a snapshot could not be restored.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -168,6 +177,12 @@ pub trait StateMachine: Send + 'static {
     /// snapshot of another member. By default, nothing is compared.
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
         None
+    }
+
+    /// Appends hashes of the replies of the last batch to `out`, in their order. If the members' hashes differ, they
+    /// [compare their states](StateMachine::state_to_compare) within seconds. By default, there are none.
+    fn reply_digests(&self, out: &mut Vec<ReplyDigest>) {
+        let _ = out;
     }
 
     /// Whether a command frees space, such as a deletion. When disks are nearly full, only

@@ -26,6 +26,10 @@ pub trait App: Default + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The version of this program. Increase it with each change of the types or of `apply`.
     const VERSION: u32 = 0;
 
+    /// The fields that an earlier version has stored, and whose data this version drops, such as `"Queue.notes"`. A
+    /// member stops if the state or a command of an earlier version has any other field that its type lacks.
+    const DROPPED_FIELDS: &[&str] = &[];
+
     /// Applies a command. A panic stops every member at this entry of the log.
     fn apply(&mut self, command: Self::Command, context: &mut Context<'_, Self>) -> Self::Reply;
 

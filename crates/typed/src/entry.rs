@@ -1,6 +1,6 @@
 //! The log entries and the replies of a typed state machine (`docs/contributors/typed-format.md`).
 
-use crate::encoding::{decode_tolerantly, encode};
+use crate::encoding::{decode_tolerantly, encode, encode_reply};
 use crate::error::CallError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
@@ -181,6 +181,13 @@ impl ResultBuffers {
     pub(crate) fn new(results: usize) -> Self {
         Self { encoded: Vec::new(), block: (results >= SHARING_RESULTS_MIN).then(BytesMut::new) }
     }
+
+    /// The buffer to which the value of the next result is appended.
+    fn begin_value(&mut self) -> &mut Vec<u8> {
+        self.encoded.clear();
+        self.encoded.push(VALUE);
+        &mut self.encoded
+    }
 }
 
 /// Encodes a result with a value.
@@ -192,10 +199,20 @@ pub(crate) fn succeeded_in(
     value: &impl Serialize,
     buffers: &mut ResultBuffers,
 ) -> Result<Bytes, String> {
-    let ResultBuffers { encoded, block } = buffers;
-    encoded.clear();
-    encoded.push(VALUE);
-    encode(value, encoded)?;
+    encode(value, buffers.begin_value())?;
+    Ok(take_result(buffers))
+}
+
+/// Encodes a result with the reply to a command. Also returns the digest of the reply.
+pub(crate) fn replied_in(
+    reply: &impl Serialize,
+    buffers: &mut ResultBuffers,
+) -> Result<(Bytes, u64), String> {
+    let digest = encode_reply(reply, buffers.begin_value())?;
+    Ok((take_result(buffers), digest))
+}
+
+fn take_result(ResultBuffers { encoded, block }: &mut ResultBuffers) -> Bytes {
     if let Some(block) = block
         && encoded.len() <= BLOCK_BYTES / 4
     {
@@ -203,12 +220,12 @@ pub(crate) fn succeeded_in(
             *block = BytesMut::with_capacity(BLOCK_BYTES);
         }
         block.extend_from_slice(encoded);
-        return Ok(block.split().freeze());
+        return block.split().freeze();
     }
     if encoded.len() < 64 << 10 {
-        return Ok(Bytes::copy_from_slice(encoded));
+        return Bytes::copy_from_slice(encoded);
     }
-    Ok(std::mem::take(encoded).into_boxed_slice().into())
+    std::mem::take(encoded).into_boxed_slice().into()
 }
 
 /// Encodes a result with an error.

@@ -14,6 +14,7 @@
 //! |---|---|
 //! | `replica.rs` | the replicated state: the application, its timers (`agenda.rs`) and the sessions of its clients |
 //! | `state.rs`, `frozen.rs` | its readers, and its snapshots (ADR 10) |
+//! | `stored.rs` | the rules for the data of other versions of the program |
 //! | `checks.rs` | the copy that finds mistakes in the tests of an application |
 //! | `feed.rs` | the recent events, for subscribers (ADR 12) |
 //! | `encoding/` | the rules for what is stored and what is equal |
@@ -39,6 +40,7 @@ mod remote;
 mod replica;
 mod sessions;
 mod state;
+mod stored;
 
 pub use agenda::{AgreedTime, TimerId};
 pub use app::{App, Context, Events, Queries};

@@ -10,7 +10,9 @@ use crate::panics::catching;
 use crate::replica::{Inspect, Output, Replica, Step, Ticks};
 use crate::state::{Reader, State, Stopwatch};
 use bytes::Bytes;
-use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, Tick};
+use driftless_machine::{
+    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine, Tick,
+};
 use parking_lot::RwLock;
 use std::io::{self, Read};
 use std::sync::{Arc, Weak};
@@ -33,6 +35,8 @@ pub struct Typed<A: App> {
     reply_bytes_max: usize,
     next_timer: Option<Duration>,
     failure: Option<Failure>,
+    /// Those of the last batch.
+    reply_digests: Vec<ReplyDigest>,
     /// The requests for the current state.
     freezes: Vec<Weak<Freeze<A>>>,
     make_copy: Option<MakeCopy<A>>,
@@ -57,6 +61,7 @@ impl<A: App> Typed<A> {
             reply_bytes_max: usize::MAX,
             next_timer: None,
             failure: None,
+            reply_digests: Vec::new(),
             freezes: Vec::new(),
             make_copy: None,
             checks: None,
@@ -117,8 +122,11 @@ impl<A: App> Typed<A> {
         let mut output = Output::new(commands.len(), is_checked);
         (output.feed, output.inspect) = (Some(&*self.reader.state.feed), self.inspect.as_deref());
         output.reply_bytes_left = self.reply_bytes_max;
+        output.digests = std::mem::take(&mut self.reply_digests);
+        output.digests.clear();
         replica.apply(self.version, &ticks, commands, &mut output)?;
-        let Output { replies, hash, .. } = output;
+        let Output { replies, digests, hash, .. } = output;
+        self.reply_digests = digests;
         if replies.len() < commands.len() {
             ticks.later.retain(|(commands_before, _)| *commands_before < replies.len());
         }
@@ -201,6 +209,10 @@ impl<A: App> StateMachine for Typed<A> {
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
         Some(self.freeze(Purpose::Comparison))
+    }
+
+    fn reply_digests(&self, out: &mut Vec<ReplyDigest>) {
+        out.extend_from_slice(&self.reply_digests);
     }
 
     fn frees_space(entry: &Bytes) -> bool {

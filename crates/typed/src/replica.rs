@@ -2,18 +2,18 @@
 
 use crate::agenda::{Agenda, TimerId, micros};
 use crate::app::{App, Context};
-use crate::encoding::{Summary, decode_strictly, decode_tolerantly};
+use crate::encoding::{Summary, decode_strictly};
 use crate::encoding::{encode_checked, encode_summarized, fingerprint, summarize};
-use crate::entry::{ClientAddress, Entry, FORMAT, Origin, ResultBuffers, failed, succeeded_in};
+use crate::entry::{ClientAddress, Entry, FORMAT, Origin, ResultBuffers};
+use crate::entry::{failed, replied_in, succeeded_in};
 use crate::error::CallError;
 use crate::feed::{Emitted, Feed};
 use crate::panics::{applying, catching};
 use crate::sessions::Sessions;
+use crate::stored::{Stored, decode};
 use bytes::{Buf, BufMut, Bytes};
-use driftless_machine::{Failure, Tick};
-use serde::de::DeserializeOwned;
+use driftless_machine::{Failure, ReplyDigest, Tick};
 use serde::{Deserialize, Serialize};
-use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 /// Follows a snapshot from before the initial state. Members of protocol 3 ignore it.
@@ -67,6 +67,8 @@ pub(crate) struct Ticks {
 /// The output of a batch, besides the new state.
 pub(crate) struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
+    /// The digests of the replies that [`App::apply`] has given.
+    pub(crate) digests: Vec<ReplyDigest>,
     /// The batch ends early when its replies have used these up.
     pub(crate) reply_bytes_left: usize,
     /// If the batch is checked: a hash of the replies and the events, also of those of timers.
@@ -80,9 +82,9 @@ pub(crate) struct Output<'a, A> {
 impl<A> Output<'_, A> {
     pub(crate) fn new(commands: usize, is_checked: bool) -> Self {
         let (replies, hash) = (Vec::with_capacity(commands), is_checked.then_some(0));
-        let (feed, inspect) = Default::default();
+        let (digests, feed, inspect) = Default::default();
         let buffers = ResultBuffers::new(commands);
-        Self { replies, reply_bytes_left: usize::MAX, hash, feed, inspect, buffers }
+        Self { replies, digests, reply_bytes_left: usize::MAX, hash, feed, inspect, buffers }
     }
 }
 
@@ -171,12 +173,17 @@ impl<A: App> Replica<A> {
                 {
                     return Ok(result);
                 }
-                // A later version may have removed a field.
-                let command = decode::<A, _>("command", command, writer, writer >= A::VERSION)?;
+                let command = decode::<A, _>(Stored::Command, command, writer)?;
                 let reply = self.step(command, (None, origin), output)?;
-                let result = succeeded_in(&reply, &mut output.buffers).unwrap_or_else(|why| {
-                    failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}")))
-                });
+                let result = match replied_in(&reply, &mut output.buffers) {
+                    Ok((result, digest)) => {
+                        output.digests.push(ReplyDigest { command: output.replies.len(), digest });
+                        result
+                    }
+                    Err(why) => {
+                        failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}")))
+                    }
+                };
                 origin.inspect(|origin| self.sessions.record(*origin, result.clone()));
                 Ok(result)
             }
@@ -245,7 +252,7 @@ impl<A: App> Replica<A> {
     /// Adopts the initial state of the cluster, unless the replica has begun already.
     fn begin(&mut self, writer: u32, state: &[u8]) -> Result<(), String> {
         if !std::mem::replace(&mut self.has_begun, true) {
-            let app = decode::<A, A>("initial state", state, writer, writer == A::VERSION)?;
+            let app = decode::<A, A>(Stored::InitialState, state, writer)?;
             // `Default` may have set fields that are not serialized.
             if summarize(&app) != summarize(&self.app) {
                 self.app = app;
@@ -283,9 +290,7 @@ impl<A: App> Replica<A> {
                 A::VERSION
             ));
         }
-        // The new fields of a later version have no effect before the members agree on it.
-        decode::<A, Self>("snapshot", snapshot, writer, writer == A::VERSION)?
-            .restored(version, snapshot)
+        decode::<A, Self>(Stored::Snapshot, snapshot, writer)?.restored(version, snapshot)
     }
 
     /// Decodes what [`Replica::encode`] has just returned, and fails unless it is the same state.
@@ -307,32 +312,6 @@ impl<A: App> Replica<A> {
             .map_err(|message| format!("`after_restore` has panicked ({message}): fix it"))?;
         Ok(self)
     }
-}
-
-/// Decodes what version `writer` has encoded, or says which program can.
-fn decode<A: App, T: DeserializeOwned>(
-    what: &str,
-    bytes: &[u8],
-    writer: u32,
-    is_strict: bool,
-) -> Result<T, String> {
-    let decoded = if is_strict { decode_strictly(bytes) } else { decode_tolerantly(bytes) };
-    decoded.map_err(|why| {
-        let own = A::VERSION;
-        let remedy = match writer.cmp(&own) {
-            Ordering::Greater => format!("upgrade this member to version {writer}"),
-            Ordering::Equal => "run the program that wrote it, and increase `VERSION` whenever a \
-                                type changes"
-                .into(),
-            Ordering::Less => format!(
-                "run version {writer}, or a program that still reads its types (`#[serde(default)]` \
-                 for a new field, `#[serde(rename)]` for a new name)"
-            ),
-        };
-        format!(
-            "version {own} of the program cannot decode the {what} of version {writer} ({why}): {remedy}"
-        )
-    })
 }
 
 fn foreign(what: &str) -> String {

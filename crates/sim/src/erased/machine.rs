@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use driftless_node::machine::{
-    Batch, Durable, Failure, RestoreError, Snapshot, SnapshotFile, StateMachine, Tick,
+    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, SnapshotFile, StateMachine, Tick,
 };
 use std::any::Any;
 use std::io::Read;
@@ -72,6 +72,10 @@ macro_rules! forward_to_inner {
 
         fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
             self.inner.state_to_compare()
+        }
+
+        fn reply_digests(&self, out: &mut Vec<ReplyDigest>) {
+            self.inner.reply_digests(out);
         }
 
         fn newest_version(&self) -> u32 {

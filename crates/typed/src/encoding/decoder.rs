@@ -16,12 +16,16 @@ pub(super) struct Decoder<'de> {
     levels_left: u32,
     /// The last text that was decoded. Before the value of a field, it is the name of the field.
     last_text: &'de str,
+    /// Before the value of a field, this is the name of its struct or enum.
+    owner: &'static str,
 }
 
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy)]
 pub(super) enum Mode {
     /// Skips unknown fields.
     Tolerant,
+    /// Like `Tolerant`, but skips only these fields, each of which has the form `Type.field`.
+    Dropping(Names),
     /// Refuses what programs could read differently: unknown fields, structs as arrays, and variants by
     /// their number.
     Strict,
@@ -29,10 +33,18 @@ pub(super) enum Mode {
     Request,
 }
 
+impl Mode {
+    /// Whether a struct may be an array, and a variant a number.
+    #[inline]
+    fn accepts_positions(self) -> bool {
+        matches!(self, Self::Tolerant | Self::Dropping(_))
+    }
+}
+
 impl<'de> Decoder<'de> {
     pub(super) fn new(bytes: &'de [u8], mode: Mode, levels: u32) -> Self {
         let reader = Reader { rest: bytes, has_some_prefix: false };
-        Self { reader, mode, levels_left: levels, last_text: "" }
+        Self { reader, mode, levels_left: levels, last_text: "", owner: "" }
     }
 
     pub(super) fn decode<T: Deserialize<'de>>(&mut self) -> Result<T, String> {
@@ -134,10 +146,21 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        match self.mode {
-            Mode::Tolerant => self.deserialize_any(visitor),
-            Mode::Strict | Mode::Request => Err(Error::unknown(self.last_text)),
+        let field = (self.owner, self.last_text);
+        let may_skip = match self.mode {
+            Mode::Tolerant => true,
+            Mode::Dropping(names) => names.iter().any(|name| name.split_once('.') == Some(field)),
+            Mode::Strict | Mode::Request => false,
+        };
+        if !may_skip {
+            return Err(Error::unknown(self.owner, self.last_text));
         }
+
+        // The parts of the value are skipped with it.
+        let mode = std::mem::replace(&mut self.mode, Mode::Tolerant);
+        let skipped = self.deserialize_any(visitor);
+        self.mode = mode;
+        skipped
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -213,7 +236,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
             Token::Map(length) => {
                 self.visit_map(length, name, visitor).map_err(|error| error.within(name, ""))
             }
-            token if self.mode == Mode::Tolerant => self.visit_sequence(token, visitor),
+            token if self.mode.accepts_positions() => self.visit_sequence(token, visitor),
             token => Err(token.refused(&visitor)),
         }
     }
@@ -284,7 +307,7 @@ impl<'de> de::MapAccess<'de> for Elements<'_, 'de> {
         seed: S,
     ) -> Result<Option<S::Value>, Error> {
         let is_number = matches!(self.decoder.reader.rest, [0x00..=0x7f | 0xcc..=0xd3, ..]);
-        let needs_name = self.decoder.mode == Mode::Request && !self.name.is_empty();
+        let needs_name = matches!(self.decoder.mode, Mode::Request) && !self.name.is_empty();
         if is_number && needs_name && self.left > 0 {
             return Err(Error::new("a field has a number instead of a name"));
         }
@@ -293,6 +316,7 @@ impl<'de> de::MapAccess<'de> for Elements<'_, 'de> {
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
         let field = self.decoder.last_text;
+        self.decoder.owner = self.name;
         seed.deserialize(&mut *self.decoder).map_err(|error| error.within(self.name, field))
     }
 
@@ -321,7 +345,7 @@ impl<'de> de::EnumAccess<'de> for Variant<'_, 'de> {
     type Variant = Self;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self), Error> {
-        let variant = if self.decoder.mode == Mode::Tolerant {
+        let variant = if self.decoder.mode.accepts_positions() {
             seed.deserialize(&mut *self.decoder)
         } else {
             seed.deserialize(BorrowedStrDeserializer::new(<&str>::deserialize(&mut *self.decoder)?))

@@ -253,7 +253,7 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
 
     #[inline]
     fn serialize_seq(self, length: Option<usize>) -> Result<Compound<'e, 'a>, Error> {
-        self.begin(Container::Array, length.unwrap_or(0), "")
+        self.begin(self.writer.list(), length.unwrap_or(0), "")
     }
 
     #[inline]
@@ -310,7 +310,8 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
     }
 
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<(), Error> {
-        let container = container_for(type_name::<I>());
+        let container =
+            if is_hash_set(type_name::<I>()) { Container::Set } else { self.writer.list() };
         let mut items = items.into_iter();
         let mut compound = self.begin(container, items.size_hint().0, "")?;
         items.try_for_each(|item| compound.element(&item))?;
@@ -340,10 +341,9 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
 /// Serde shows a hash set as a sequence. Only the name of its type, or that of its iterator, tells them
 /// apart.
 #[inline]
-fn container_for(type_name: &str) -> Container {
+fn is_hash_set(type_name: &str) -> bool {
     // The compiler removes the search for the most common collections.
-    let is_ordered = type_name.starts_with("&alloc::") || !is_in_hash_order(type_name);
-    if is_ordered { Container::Array } else { Container::Set }
+    !type_name.starts_with("&alloc::") && is_in_hash_order(type_name)
 }
 
 fn is_in_hash_order(type_name: &str) -> bool {

@@ -22,8 +22,16 @@ struct Details {
 #[derive(Debug)]
 enum Cause {
     TooDeep,
-    UnknownField(String),
+    UnknownField(UnknownField),
     Other(String),
+}
+
+/// A stored field that its type does not have.
+#[derive(Clone, Debug)]
+pub(crate) struct UnknownField {
+    /// The name of the struct or enum.
+    pub(crate) owner: &'static str,
+    pub(crate) name: String,
 }
 
 impl Error {
@@ -38,8 +46,15 @@ impl Error {
     }
 
     #[cold]
-    pub(super) fn unknown(field: &str) -> Self {
-        Self::from_cause(Cause::UnknownField(printable(field)))
+    pub(super) fn unknown(owner: &'static str, field: &str) -> Self {
+        Self::from_cause(Cause::UnknownField(UnknownField { owner, name: printable(field) }))
+    }
+
+    pub(super) fn unknown_field(&self) -> Option<UnknownField> {
+        match &self.0.cause {
+            Cause::UnknownField(field) => Some(field.clone()),
+            Cause::TooDeep | Cause::Other(_) => None,
+        }
     }
 
     fn from_cause(cause: Cause) -> Self {
@@ -84,7 +99,7 @@ impl Error {
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0.cause {
-            Cause::UnknownField(field) => return write!(f, "unknown field `{field}`"),
+            Cause::UnknownField(field) => return write!(f, "unknown field `{}`", field.name),
             Cause::TooDeep => f.write_str("it is nested too deeply")?,
             Cause::Other(message) => f.write_str(message)?,
         }

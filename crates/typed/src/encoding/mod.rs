@@ -14,6 +14,7 @@ mod writer;
 use crate::error::CallError;
 use decoder::{Decoder, Mode};
 use encoder::Encoder;
+pub(crate) use error::UnknownField;
 use error::short_name;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -46,6 +47,12 @@ pub struct Summary {
 /// Appends `value` to `out`. After an error, `out` is unchanged.
 pub fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
     run(value, Writer::new(Some(out)).without_fingerprint(), STORED_LEVELS_MAX).map(drop)
+}
+
+/// Like [`encode`]. Returns a hash of the reply that does not depend on the order of any list, because a reply often
+/// lists the keys of a `HashMap`.
+pub(crate) fn encode_reply(reply: &impl Serialize, out: &mut Vec<u8>) -> Result<u64, String> {
+    run(reply, Writer::new(Some(out)).for_reply(), STORED_LEVELS_MAX).map(|it| it.fingerprint)
 }
 
 /// Appends `value` to `out`, and summarizes it in the same pass. After an error, `out` is unchanged.
@@ -98,6 +105,37 @@ pub fn decode_tolerantly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String>
 /// would act on it. Ignores trailing bytes.
 pub fn decode_strictly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
     Decoder::new(bytes, Mode::Strict, STORED_LEVELS_MAX).decode()
+}
+
+/// The treatment of the stored fields that a type does not have.
+#[derive(Clone, Copy)]
+pub(crate) enum UnknownFields {
+    Skip,
+    /// Only these are skipped. Each has the form `Type.field`.
+    SkipOnly(&'static [&'static str]),
+    Refuse,
+}
+
+/// Why a stored value cannot be decoded.
+pub(crate) struct Undecodable {
+    pub(crate) why: String,
+    pub(crate) unknown_field: Option<UnknownField>,
+}
+
+/// Decodes a value of the log or of a snapshot. Ignores trailing bytes.
+pub(crate) fn decode_stored<T: DeserializeOwned>(
+    bytes: &[u8],
+    unknown_fields: UnknownFields,
+) -> Result<T, Undecodable> {
+    let mode = match unknown_fields {
+        UnknownFields::Skip => Mode::Tolerant,
+        UnknownFields::SkipOnly(names) => Mode::Dropping(names),
+        UnknownFields::Refuse => Mode::Strict,
+    };
+    T::deserialize(&mut Decoder::new(bytes, mode, STORED_LEVELS_MAX)).map_err(|error| Undecodable {
+        why: error.to_string(),
+        unknown_field: error.unknown_field(),
+    })
 }
 
 /// Decodes a command or a query from outside. Refuses trailing bytes.

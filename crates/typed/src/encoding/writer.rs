@@ -16,10 +16,19 @@ pub(super) struct Writer<'a> {
     pub(super) bytes: usize,
     /// The hash of the tokens so far. Inside of a map, it covers only the current entry.
     pub(super) hash: u64,
-    /// If false, the hash leaves out texts and binaries, and is not a fingerprint.
-    hashes_texts: bool,
+    purpose: Purpose,
     /// The number of `Some`s that have begun since the last token.
     pub(super) open_somes: u32,
+}
+
+/// The use of the hash.
+#[derive(Clone, Copy, PartialEq)]
+enum Purpose {
+    /// The hash leaves out texts and binaries.
+    None,
+    Fingerprint,
+    /// The hash ignores the order of lists, and is quick for long texts.
+    Reply,
 }
 
 /// The kinds of tokens, as the hash tells them apart.
@@ -64,11 +73,21 @@ pub(super) struct Open {
 
 impl<'a> Writer<'a> {
     pub(super) fn new(out: Option<&'a mut Vec<u8>>) -> Self {
-        Self { out, bytes: 0, hash: 0, hashes_texts: true, open_somes: 0 }
+        Self { out, bytes: 0, hash: 0, purpose: Purpose::Fingerprint, open_somes: 0 }
     }
 
     pub(super) fn without_fingerprint(self) -> Self {
-        Self { hashes_texts: false, ..self }
+        Self { purpose: Purpose::None, ..self }
+    }
+
+    pub(super) fn for_reply(self) -> Self {
+        Self { purpose: Purpose::Reply, ..self }
+    }
+
+    /// The container for a list whose type has an order.
+    #[inline]
+    pub(super) fn list(&self) -> Container {
+        if self.purpose == Purpose::Reply { Container::Set } else { Container::Array }
     }
 
     /// Removes all tokens from the output.
@@ -205,8 +224,10 @@ impl<'a> Writer<'a> {
     #[inline]
     fn content(&mut self, kind: Kind, bytes: &[u8]) {
         self.put(bytes);
-        if self.hashes_texts {
-            self.hash = with_bytes(self.hash, kind, bytes);
+        match self.purpose {
+            Purpose::None => {}
+            Purpose::Fingerprint => self.hash = with_bytes(self.hash, kind, bytes),
+            Purpose::Reply => self.hash = with_bytes_at_once(self.hash, kind, bytes),
         }
     }
 
@@ -266,6 +287,19 @@ fn with_bytes(mut hash: u64, kind: Kind, bytes: &[u8]) -> u64 {
     }
     // The leading 1 tells how many bytes the last word has.
     with_word(hash, kind, rest.iter().fold(1, |word, byte| word << 8 | u64::from(*byte)))
+}
+
+/// Like [`with_bytes`], but no chunk waits for the hash of the chunk before it.
+#[inline]
+fn with_bytes_at_once(hash: u64, kind: Kind, bytes: &[u8]) -> u64 {
+    let (chunks, rest) = bytes.as_chunks();
+    let mut sum = hash;
+    let mut place = hash;
+    for chunk in chunks {
+        place = place.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        sum = sum.wrapping_add(mix(place ^ u64::from_le_bytes(*chunk)));
+    }
+    with_bytes(sum, kind, rest)
 }
 
 /// The header of a container, and how many of the five bytes it uses.

@@ -37,7 +37,6 @@ macro_rules! program {
 
 program!(One, AddOne, 1,);
 program!(Two, AddTwo, 2, extra);
-program!(Three, AddThree, 3,);
 program!(Unnumbered, AddUnnumbered, 1, extra);
 
 fn escaped(bytes: &[u8]) -> String {
@@ -84,9 +83,8 @@ fn failures<W: App<Command: Default>, R: App>(agreed: u32) -> [String; 2] {
 }
 
 #[test]
-fn a_later_program_may_add_and_remove_fields() {
+fn a_later_program_may_add_fields() {
     assert_eq!(failures::<One, Two>(1), ["", ""]);
-    assert_eq!(failures::<Two, Three>(2), ["", ""]);
 }
 
 #[test]

@@ -8,3 +8,4 @@ mod streams;
 mod support;
 mod ticks;
 mod values;
+mod versions;

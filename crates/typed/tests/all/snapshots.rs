@@ -310,3 +310,43 @@ fn only_the_first_initial_state_counts_also_after_a_snapshot() {
         assert_eq!(after.reader().read(|stock| stock.0), Ok(1));
     }
 }
+
+#[test]
+fn the_digest_of_a_reply_follows_its_values_and_not_their_order() {
+    #[derive(Default, Serialize, Deserialize)]
+    struct Echo;
+
+    impl App for Echo {
+        type Command = Vec<(String, u64)>;
+        type Reply = Self::Command;
+
+        fn apply(&mut self, command: Self::Command, _: &mut Context<Self>) -> Self::Reply {
+            command
+        }
+    }
+
+    let digest_of = |rows: &[(&str, u64)]| {
+        let rows = rows.iter().map(|(text, number)| ((*text).to_owned(), *number)).collect();
+        let mut machine = Typed::<Echo>::new();
+        let initial = machine.initial_command().unwrap();
+        apply(&mut machine, &[initial, entry::<Echo>(&rows)]);
+        let mut digests = Vec::new();
+        machine.reply_digests(&mut digests);
+        let [only] = digests[..] else { panic!("only `apply` has digests: {digests:?}") };
+        assert_eq!(only.command, 1);
+        only.digest
+    };
+    assert_eq!(digest_of(&[("a", 1), ("b", 2)]), digest_of(&[("b", 2), ("a", 1)]));
+
+    let replies: [&[(&str, u64)]; 8] = [
+        &[],
+        &[("a", 1)],
+        &[("a", 1), ("a", 1)],
+        &[("a", 1), ("b", 2)],
+        &[("a", 2), ("b", 1)],
+        &[("12345678abcdefgh", 1)],
+        &[("abcdefgh12345678", 1)],
+        &[("abcdefgh12345678.", 1)],
+    ];
+    assert_eq!(BTreeSet::from(replies.map(digest_of)).len(), replies.len());
+}

@@ -6,7 +6,7 @@ use crate::random::hash_bytes;
 use bytes::Bytes;
 use driftless_host::{Machine, erased_with};
 use driftless_node::machine::{
-    Batch, Durable, Failure, RestoreError, Snapshot, SnapshotFile, StateMachine, Tick,
+    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, SnapshotFile, StateMachine, Tick,
 };
 use driftless_node::raft::Index;
 use std::io::Read;
@@ -98,6 +98,10 @@ impl StateMachine for SharedMachine {
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
         self.lock().machine.state_to_compare()
+    }
+
+    fn reply_digests(&self, out: &mut Vec<ReplyDigest>) {
+        self.lock().machine.reply_digests(out);
     }
 
     fn newest_version(&self) -> u32 {

@@ -1,0 +1,72 @@
+//! Decodes the commands and states that any version of the program has stored. No field is dropped in silence.
+
+use crate::app::App;
+use crate::encoding::{Undecodable, UnknownField, UnknownFields, decode_stored};
+use serde::de::DeserializeOwned;
+use std::cmp::Ordering;
+use std::fmt;
+
+/// The kinds of stored data. An export is a snapshot, and timers are a part of it.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Stored {
+    Command,
+    InitialState,
+    Snapshot,
+}
+
+/// Decodes what version `writer` has encoded, or says which program can.
+pub(crate) fn decode<A: App, T: DeserializeOwned>(
+    what: Stored,
+    bytes: &[u8],
+    writer: u32,
+) -> Result<T, String> {
+    let unknown_fields = match writer.cmp(&A::VERSION) {
+        Ordering::Less => UnknownFields::SkipOnly(A::DROPPED_FIELDS),
+        // The new fields of a state have no effect before the members agree on their version.
+        Ordering::Greater if what != Stored::Command => UnknownFields::Skip,
+        Ordering::Equal | Ordering::Greater => UnknownFields::Refuse,
+    };
+    decode_stored(bytes, unknown_fields).map_err(|error| explain(what, &error, writer, A::VERSION))
+}
+
+#[cold]
+fn explain(what: Stored, error: &Undecodable, writer: u32, own: u32) -> String {
+    let remedy = match (writer.cmp(&own), &error.unknown_field) {
+        (Ordering::Greater, _) => format!("upgrade this member to version {writer}"),
+        (Ordering::Equal, None) => {
+            "run the program that wrote it, and increase `VERSION` whenever a type changes".into()
+        }
+        (Ordering::Equal, Some(field)) => format!(
+            "run the program that wrote it, and increase `VERSION` whenever a type changes. {}",
+            keep_or_drop(field)
+        ),
+        (Ordering::Less, None) => format!(
+            "run version {writer}, or a program that still reads its types (`#[serde(default)]` \
+             for a new field, `#[serde(rename)]` for a new name)"
+        ),
+        (Ordering::Less, Some(field)) => {
+            format!("the data of that field would be lost. {}", keep_or_drop(field))
+        }
+    };
+    format!(
+        "version {own} of the program cannot decode the {what} of version {writer} ({}): {remedy}",
+        error.why
+    )
+}
+
+fn keep_or_drop(UnknownField { owner, name }: &UnknownField) -> String {
+    format!(
+        "If the field has a new name, keep the stored name with `#[serde(rename = \"{name}\")]`. To \
+         drop its data, add `const DROPPED_FIELDS: &[&str] = &[\"{owner}.{name}\"];` to your `App`"
+    )
+}
+
+impl fmt::Display for Stored {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Command => "command",
+            Self::InitialState => "initial state",
+            Self::Snapshot => "snapshot",
+        })
+    }
+}
