@@ -50,6 +50,9 @@ pub(crate) enum AppCommand {
     /// Re-admit a member that has started with a new disk, and wait until it has its role again
     #[command(after_help = REPLACING_A_DISK)]
     Readmit(MemberArguments),
+    /// If the states differ and no majority agrees, or a replay is refused: let the state of this member win
+    #[command(after_help = CHOOSING_A_STATE)]
+    ChooseState(Target),
     /// Write the state, or that of all groups, to a file, from which a new cluster can start
     Export {
         /// The file. It replaces an existing one, and only your user can read it
@@ -136,6 +139,11 @@ To replace the disk of member 3:
 Never use the old disk again. If a command is interrupted, repeat it.
 A host needs no step 3: wait until `driftless app status --check` succeeds.";
 
+const CHOOSING_A_STATE: &str = "\
+Fix the program first, and run this command on one member only. Each member with another state saves
+that as a file `corrupt-INDEX`, and loads the chosen state. On a host, the command applies to all
+groups that need it, unless --group names one. See docs/library/operating.md#members-with-different-states.";
+
 #[derive(Args)]
 pub(crate) struct Directory {
     /// The data directory of the member on this machine
@@ -212,6 +220,7 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
                 .into())
         }
         AppCommand::Export { file, without, target } => export_to(file, without, target),
+        AppCommand::ChooseState(target) => target.send(Request::ChooseState, ask),
         AppCommand::Groups(it) => ask(&it.data_dir, Request::Groups),
         AppCommand::DeleteGroup { group, confirm, directory } => {
             ask(&directory.data_dir, Request::DeleteGroup(*group, *confirm))

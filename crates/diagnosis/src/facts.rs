@@ -225,6 +225,8 @@ pub struct Store {
     pub differing: Vec<String>,
     /// Whether the states differ, and no majority agrees.
     pub is_undecided: bool,
+    /// Whether this member refuses requests for that reason.
+    pub needs_choice: bool,
 }
 
 /// A certificate that a member uses.

@@ -418,7 +418,7 @@ impl<M: StateMachine> Handle<M> {
     }
 
     /// Sends one of the less frequent requests to the node.
-    async fn request(
+    pub(crate) async fn request(
         &self,
         bytes: usize,
         request: impl FnOnce(RequestToken) -> ClientRequest + Send + Sync + 'static,
@@ -463,7 +463,7 @@ impl<M: StateMachine> Handle<M> {
         }
     }
 
-    fn time(&self, instant: Instant) -> Time {
+    pub(crate) fn time(&self, instant: Instant) -> Time {
         self.shared.clock.at(instant.into_std())
     }
 }

@@ -214,6 +214,7 @@ pub mod internal {
     #[cfg(feature = "tls")]
     pub use crate::net::lookup::lookup_with_tls;
     pub use crate::net::lookup::{LookupResult, lookup};
+    pub use crate::operations::choice::despite_difference;
     pub use crate::storage::disk::create_directory;
     pub use crate::storage::disk::{RealDisk, RealFile};
     pub use crate::storage::owner_of;

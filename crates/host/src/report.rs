@@ -1,5 +1,6 @@
 //! The facts that a host reports about itself and its members. Reading them wakes no group.
 
+use driftless_node::health::StateProblem;
 use driftless_node::raft::{GroupId, Index, LogTerms, Membership, NodeId, Position, Term, Zone};
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -22,6 +23,9 @@ pub(crate) struct HostFacts {
     pub(crate) agreed: BTreeMap<GroupId, u32>,
     /// Each text continues the words "host 3".
     pub(crate) problems: Vec<String>,
+    pub(crate) commit_zones_min: u32,
+    /// The results of the comparisons that its members know, for themselves and for other members.
+    pub(crate) state_problems: Vec<(GroupId, NodeId, StateProblem)>,
 }
 
 /// The groups for which a program has one kind of state machine. The first range that contains a group decides.

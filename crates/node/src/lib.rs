@@ -33,6 +33,7 @@
 mod apply;
 mod comparison;
 mod envelope;
+pub mod health;
 mod membership;
 pub mod node;
 mod peers;

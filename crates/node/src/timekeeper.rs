@@ -11,7 +11,7 @@ use driftless_machine::Tick;
 use driftless_raft::{Index, Moment, Position, Term, Time};
 use std::time::Duration;
 
-/// The first byte of a tick, in an entry of kind `Noop`. The steps of a comparison have 1 and 2.
+/// The first byte of a tick, in an entry of kind `Noop`. The steps of a comparison have 1, 2 and 4.
 const TICK: u8 = 3;
 /// The length of the payload.
 pub(crate) const TICK_BYTES: usize = 25;

@@ -37,6 +37,23 @@ pub trait Backend: Clone + Send + Sync + 'static {
         deadline: Instant,
     ) -> impl Future<Output = Result<(), RequestError>> + Send;
 
+    /// Like [`Self::read_barrier`], but also succeeds while the members' stores differ. Operators must be able to act then.
+    fn barrier_for_operator(
+        &self,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), RequestError>> + Send {
+        async move { driftless::internal::despite_difference(self.read_barrier(deadline).await) }
+    }
+
+    /// Makes the store of this member that of the cluster, if no majority agrees on one.
+    fn choose_state(
+        &self,
+        deadline: Instant,
+    ) -> impl Future<Output = Result<(), RequestError>> + Send {
+        let _ = deadline;
+        std::future::ready(Err(RequestError::NothingToChoose))
+    }
+
     /// Sends a request to the services of the leader, and returns their reply. The request may be
     /// handled more than once.
     fn ask_leader(
@@ -160,6 +177,11 @@ impl Backend for Handle<Store> {
     async fn read_barrier(&self, deadline: Instant) -> Result<(), RequestError> {
         while_busy(deadline, Phase::Read, || self.read_barrier_via(deadline, client_runtime()))
             .await
+    }
+
+    async fn choose_state(&self, deadline: Instant) -> Result<(), RequestError> {
+        let timeout = deadline.saturating_duration_since(Instant::now());
+        Self::choose_state(&self.with_timeout(timeout)).await
     }
 
     fn wait_history(&self) -> Option<driftless::internal::WaitHistory> {

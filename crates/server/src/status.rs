@@ -300,8 +300,11 @@ impl From<RequestError> for Status {
             RequestError::TimedOut => Self::TIMED_OUT,
             RequestError::Stopped => Self::STOPPED,
             RequestError::Witness => Self::WITNESS,
+            RequestError::NothingToChoose | RequestError::DigestsMissing => {
+                Self::with(Code::FailedPrecondition, format!("driftless: {error}"))
+            }
             // Not etcd's `DataLoss`, after which clients would not try another member.
-            RequestError::Corrupt => {
+            RequestError::Corrupt | RequestError::Undecided => {
                 Self::with(Code::Unavailable, format!("driftless: alarm CORRUPT: {error}"))
             }
             other => Self::with(Code::Unavailable, format!("etcdserver: {other}")),

@@ -78,7 +78,7 @@ allowances! {
         "The promotions of a hosted group are not checked after the application has changed its members.",
         "Only a move waits until a learner has applied its own addition.";
     ChangedState: Limit, None,
-        "A run in which the state of a member was changed has no lasting faults, and that member may refuse requests.",
+        "A run in which the state of a member was changed has no lasting faults, and need not survive a loss beside a witness.",
         "A diverged member must not serve. Only separate tests change states.";
 
     NoLastingFaults: Extreme, None,

@@ -27,6 +27,8 @@ use crate::scenario::Scenario;
 use crate::situation::Situation;
 use crate::stall::Stall;
 use crate::system::System;
+use driftless_node::NodeOptions;
+use driftless_node::raft::NodeId;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 /// Number of events after which a simulation is considered to be in an endless loop.
@@ -53,7 +55,18 @@ pub(crate) struct Setup<'a> {
     pub(crate) narrator: Option<Narrator<'a>>,
     pub(crate) observer: Option<&'a mut dyn Observer>,
     pub(crate) spoil: Option<Spoil<'a>>,
+    pub(crate) comparisons: Comparisons,
     pub(crate) violated: Violated,
+}
+
+/// Whether single members compare their states. Hosts always do.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Comparisons {
+    IfDiverging,
+    /// At each start, after different replies, and every five minutes.
+    AsByDefault,
+    /// In addition, members stop gracefully and restart with changed programs.
+    WithChangedPrograms,
 }
 
 /// Runs a simulation to its end.
@@ -72,7 +85,8 @@ struct Simulation<'a> {
 
 impl<'a> Simulation<'a> {
     fn new(setup: Setup<'a>) -> Self {
-        let Setup { mut scenario, workloads, narrator, observer, spoil, violated } = setup;
+        let Setup { mut scenario, workloads, narrator, observer, spoil, comparisons, violated } =
+            setup;
         if scenario.sabotage == Some(Sabotage::HideDrift) {
             // One clock runs far slower than the others.
             scenario.clock_rates_ppm.fill(1_600_000);
@@ -93,6 +107,10 @@ impl<'a> Simulation<'a> {
         if let Some(observer) = observer {
             cluster.set_observer(observer);
         }
+        if comparisons != Comparisons::IfDiverging {
+            cluster.comparison_interval_us = Some(NodeOptions::new(NodeId(1)).compare_every_us);
+        }
+        cluster.changed_programs.are_enabled = comparisons == Comparisons::WithChangedPrograms;
         if let Some(spoil) = spoil {
             faults.add_divergence(&mut cluster, spoil);
         }
@@ -154,7 +172,7 @@ impl<'a> Simulation<'a> {
                 cluster.after(0, FaultEvent::EndFaults);
             }
             self.system.cluster.observe_changes();
-            self.faults.after_event(&self.system.cluster);
+            self.faults.after_event(&mut self.system.cluster);
         }
         check_final_state(&mut self.system)
     }

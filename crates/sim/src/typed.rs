@@ -124,13 +124,15 @@ pub fn typed_world<A: App>(
         let ledger = Arc::new(Mutex::new(Ledger { violated: shared.clone(), ..Ledger::default() }));
         Callers { command, invariant: invariant.clone(), ledger, sent: 0 }
     };
-    World::of_groups(scenario, callers).reporting(violated).with_remote_clients(|callers| {
-        Box::new(Callers {
-            invariant: callers.invariant.clone(),
-            ledger: callers.ledger.clone(),
-            ..*callers
-        })
-    })
+    World::of_groups(scenario, callers).comparing().reporting(violated).with_remote_clients(
+        |callers| {
+            Box::new(Callers {
+                invariant: callers.invariant.clone(),
+                ledger: callers.ledger.clone(),
+                ..*callers
+            })
+        },
+    )
 }
 
 fn fit_to_any_app(scenario: &mut Scenario) {

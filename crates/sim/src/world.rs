@@ -8,7 +8,7 @@ use crate::faults::Spoil;
 use crate::observer::Observer;
 use crate::property::Violated;
 use crate::scenario::Scenario;
-use crate::simulation::{self, Setup};
+use crate::simulation::{self, Comparisons, Setup};
 use crate::workload::Workload;
 use driftless_node::machine::StateMachine;
 use std::marker::PhantomData;
@@ -39,6 +39,7 @@ pub struct World<'a, M: StateMachine, W: Workload<M>> {
     narrator: Option<Narrator<'a>>,
     observer: Option<&'a mut dyn Observer>,
     spoil: Option<Spoil<'a>>,
+    comparisons: Comparisons,
     violated: Violated,
     machine: PhantomData<fn() -> M>,
 }
@@ -82,6 +83,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             narrator: None,
             observer: None,
             spoil: None,
+            comparisons: Comparisons::IfDiverging,
             violated: Violated::default(),
             machine: PhantomData,
         }
@@ -106,13 +108,26 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     /// with the machine of some member now and then. It gets a number that is different each time,
     /// and must change a part of the state that clients do not use.
     ///
-    /// At the end, the members must have the same state again, or report that no majority agrees.
+    /// At the end, the members must have the same state again. If no majority agrees, the operator chooses one.
     #[must_use]
     pub fn diverging(mut self, mut spoil: impl FnMut(&mut M, u64) + 'a) -> Self {
         self.spoil = Some(Box::new(move |machine: &mut AnyMachine, number| {
             spoil(machine.downcast(), number);
         }));
         self
+    }
+
+    /// With [`diverging`](Self::diverging): members also stop gracefully, and `spoil` changes their replays. Regular
+    /// comparisons are five minutes apart, so the digests of the machine's replies must show each change.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn changing_programs(self) -> Self {
+        Self { comparisons: Comparisons::WithChangedPrograms, ..self }
+    }
+
+    /// Lets the members compare their states as they do by default.
+    pub(crate) fn comparing(self) -> Self {
+        Self { comparisons: Comparisons::AsByDefault, ..self }
     }
 
     /// A failure of the run has the property that the workload has put into `violated`, if any.
@@ -141,6 +156,7 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
             narrator: self.narrator,
             observer: self.observer.map(|observer| observer as _),
             spoil: self.spoil,
+            comparisons: self.comparisons,
             violated: self.violated,
         })
     }

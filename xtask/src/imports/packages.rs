@@ -176,7 +176,7 @@ const SERVER: &[PackageRule] = &[
         name: "driftless-diagnosis",
         folder: "crates/diagnosis",
         what: "the facts that members report, and the verdict that follows: no I/O, no clock",
-        imports: &[],
+        imports: &["driftless-node"],
     },
     PackageRule {
         name: "driftless-client",

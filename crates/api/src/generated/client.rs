@@ -560,6 +560,31 @@ impl LoadClient {
     }
 }
 
+/// A client of `driftless.Maintenance`. The data of diverged members. etcd has no such service.
+#[derive(Clone, Debug)]
+pub struct StateClient(Stub);
+
+impl StateClient {
+    /// A client over this connection.
+    pub fn new(connection: impl Into<ClientChannel>) -> Self {
+        Self(Stub::new(connection.into()))
+    }
+
+    /// Sets the maximum size of responses, which is 4 MiB by default.
+    #[must_use]
+    pub fn max_decoding_message_size(self, limit: usize) -> Self {
+        Self(self.0.max_decoding_message_size(limit))
+    }
+
+    /// Makes the data of this member that of the cluster, if no majority agrees.
+    pub async fn choose_state(
+        &mut self,
+        request: impl IntoRequest<pb::ChooseStateRequest>,
+    ) -> Result<Response<pb::ChooseStateResponse>, Status> {
+        self.0.unary(request.into_request(), "/driftless.Maintenance/ChooseState").await
+    }
+}
+
 /// A client of `driftless.Maintenance`. Standby clusters. etcd has no such service.
 #[derive(Clone, Debug)]
 pub struct StandbyClient(Stub);

@@ -534,6 +534,14 @@ pub mod load_row {
     pub const TIME_US: u32 = 4;
 }
 
+pub mod choose_state_request {
+    pub const MEMBER_ID: u32 = 1;
+}
+
+pub mod choose_state_response {
+    pub const HEADER: u32 = 1;
+}
+
 pub mod standby_request {
     pub const COMMAND: u32 = 1;
 }

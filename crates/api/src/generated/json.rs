@@ -567,6 +567,14 @@ pub static LoadRow: Message = Message { fields: &[
     Field { number: 4, name: "time_us", label: Label::Single, kind: Kind::Scalar(Scalar::Uint64) },
 ] };
 
+pub static ChooseStateRequest: Message = Message { fields: &[
+    Field { number: 1, name: "member_id", label: Label::Single, kind: Kind::Scalar(Scalar::Uint64) },
+] };
+
+pub static ChooseStateResponse: Message = Message { fields: &[
+    Field { number: 1, name: "header", label: Label::Single, kind: Kind::Message(&ResponseHeader) },
+] };
+
 pub static StandbyRequest: Message = Message { fields: &[
     Field { number: 1, name: "command", label: Label::Single, kind: Kind::Bytes },
 ] };
@@ -694,6 +702,8 @@ pub static ALL: &[(&str, &Message)] = &[
     ("LoadRequest", &LoadRequest),
     ("LoadResponse", &LoadResponse),
     ("LoadRow", &LoadRow),
+    ("ChooseStateRequest", &ChooseStateRequest),
+    ("ChooseStateResponse", &ChooseStateResponse),
     ("StandbyRequest", &StandbyRequest),
     ("StandbyResponse", &StandbyResponse),
     ("HealthCheckRequest", &HealthCheckRequest),
@@ -754,6 +764,7 @@ pub fn of(method: Method) -> (&'static Message, &'static Message) {
         Method::Lock => (&LockRequest, &LockResponse),
         Method::Unlock => (&UnlockRequest, &UnlockResponse),
         Method::Load => (&LoadRequest, &LoadResponse),
+        Method::ChooseState => (&ChooseStateRequest, &ChooseStateResponse),
         Method::Standby => (&StandbyRequest, &StandbyResponse),
         Method::HealthCheck => (&HealthCheckRequest, &HealthCheckResponse),
         Method::HealthWatch => (&HealthCheckRequest, &HealthCheckResponse),

@@ -1519,6 +1519,22 @@ pub struct LoadRow {
     pub time_us: u64,
 }
 
+/// Makes the data of a member that of the cluster.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, prost::Message)]
+pub struct ChooseStateRequest {
+    /// The member. Any other member refuses the call.
+    #[prost(uint64, tag = "1")]
+    pub member_id: u64,
+}
+
+/// The response to a [`ChooseStateRequest`].
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct ChooseStateResponse {
+    /// See [`ResponseHeader`].
+    #[prost(message, optional, tag = "1")]
+    pub header: Option<ResponseHeader>,
+}
+
 /// Changes a standby cluster, or returns its state.
 #[derive(Clone, PartialEq, Eq, Hash, prost::Message)]
 pub struct StandbyRequest {

@@ -107,6 +107,8 @@ pub enum Method {
     Unlock,
     /// Returns the heaviest clients and key prefixes of the last minute.
     Load,
+    /// Makes the data of this member that of the cluster, if no majority agrees.
+    ChooseState,
     /// Changes a standby cluster, or returns its state.
     Standby,
     /// Returns whether a service is serving.
@@ -167,6 +169,7 @@ pub const METHODS: &[Method] = &[
     Method::Lock,
     Method::Unlock,
     Method::Load,
+    Method::ChooseState,
     Method::Standby,
     Method::HealthCheck,
     Method::HealthWatch,
@@ -524,6 +527,13 @@ pub(crate) static CALLS: [CallSpec; METHODS.len()] = [
         routes: &[],
     },
     CallSpec {
+        path: "/driftless.Maintenance/ChooseState",
+        service: "driftless.Maintenance",
+        name: "ChooseState",
+        kind: Kind::Unary,
+        routes: &[],
+    },
+    CallSpec {
         path: "/driftless.Maintenance/Standby",
         service: "driftless.Maintenance",
         name: "Standby",
@@ -599,6 +609,7 @@ pub fn find(path: &str) -> Option<Method> {
         "/v3lockpb.Lock/Lock" => Some(Method::Lock),
         "/v3lockpb.Lock/Unlock" => Some(Method::Unlock),
         "/driftless.Maintenance/Load" => Some(Method::Load),
+        "/driftless.Maintenance/ChooseState" => Some(Method::ChooseState),
         "/driftless.Maintenance/Standby" => Some(Method::Standby),
         "/grpc.health.v1.Health/Check" => Some(Method::HealthCheck),
         "/grpc.health.v1.Health/Watch" => Some(Method::HealthWatch),
@@ -655,6 +666,7 @@ pub enum Unary {
     Lock,
     Unlock,
     Load,
+    ChooseState,
     Standby,
     HealthCheck,
 }
@@ -708,6 +720,7 @@ impl Unary {
             Method::Lock => Some(Self::Lock),
             Method::Unlock => Some(Self::Unlock),
             Method::Load => Some(Self::Load),
+            Method::ChooseState => Some(Self::ChooseState),
             Method::Standby => Some(Self::Standby),
             Method::HealthCheck => Some(Self::HealthCheck),
             _ => None,

@@ -8,7 +8,7 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::{Args, Subcommand};
 use driftless_api as pb;
-use driftless_api::client::{ClusterClient, MaintenanceClient};
+use driftless_api::client::{ClusterClient, MaintenanceClient, StateClient};
 use driftless_api::escape::escape_controls;
 use driftless_client::{Cluster, Endpoint, Error};
 use serde_json::{Value, json};
@@ -29,6 +29,7 @@ pub(crate) enum MemberCommand {
     Replace(replace::ReplaceArguments),
     Promote(PromoteArguments),
     Update(UpdateArguments),
+    ChooseState(ChooseStateArguments),
 }
 
 /// Add a member to the cluster; start it afterwards
@@ -110,6 +111,21 @@ pub(crate) struct UpdateArguments {
     connection: Connection,
 }
 
+/// If the data of the members differs and no majority agrees: let the data of one member win
+#[derive(Args)]
+#[command(after_help = "\
+Save a snapshot of each member first, to find the right one. Each member with other data saves that
+as a file `corrupt-INDEX`, and loads the chosen data (docs/operators/recovery.md#diverged-members).
+
+Example:
+  driftless member choose-state n2")]
+pub(crate) struct ChooseStateArguments {
+    /// Its name, or its ID in hexadecimal
+    member: String,
+    #[command(flatten)]
+    connection: Connection,
+}
+
 /// Transfer leadership to another member
 #[derive(Args)]
 #[command(after_help = "\
@@ -133,6 +149,7 @@ pub(super) async fn run(command: MemberCommand) -> Result<(), Failure> {
         MemberCommand::Replace(arguments) => replace::run(&arguments).await,
         MemberCommand::Promote(arguments) => promote(&arguments).await,
         MemberCommand::Update(arguments) => update(arguments).await,
+        MemberCommand::ChooseState(arguments) => choose_state(&arguments).await,
     }
 }
 
@@ -275,6 +292,27 @@ fn print_member(
     print(&format!("{} {what}\n", display_name(before)))
 }
 
+async fn choose_state(arguments: &ChooseStateArguments) -> Result<(), Failure> {
+    const WHAT: &str = "member choose-state";
+    let connection = &arguments.connection;
+    let cluster = connection.cluster()?;
+    let members = member_list(&cluster, WHAT).await?;
+    let member = find_in(&members, WHAT, &arguments.member)?;
+    let request = pb::ChooseStateRequest { member_id: member.id };
+    only_at(&cluster, member)
+        .write(WHAT, async |channel| {
+            StateClient::new(channel).choose_state(cluster.request(request)).await
+        })
+        .await?;
+    print_member(connection, member, &members, "has the data that the cluster keeps")
+}
+
+/// A connection to the client URLs of `member`.
+fn only_at(cluster: &Cluster, member: &pb::Member) -> Cluster {
+    let endpoints = member.client_urls.iter().filter_map(|url| url.parse::<Endpoint>().ok());
+    Cluster::new(endpoints.collect(), cluster.connector().clone(), cluster.timeout())
+}
+
 pub(super) async fn move_leader(arguments: &MoveLeaderArguments) -> Result<(), Failure> {
     const WHAT: &str = "move-leader";
     let connection = &arguments.connection;
@@ -293,9 +331,7 @@ pub(super) async fn move_leader(arguments: &MoveLeaderArguments) -> Result<(), F
     })?;
     let (mut asked, deadline) = (leader, Instant::now() + cluster.timeout());
     loop {
-        let endpoints = asked.client_urls.iter().filter_map(|url| url.parse::<Endpoint>().ok());
-        let connector = cluster.connector().clone();
-        let at_leader = Cluster::new(endpoints.collect(), connector, cluster.timeout());
+        let at_leader = only_at(&cluster, asked);
         let request = pb::MoveLeaderRequest { target_id: to.id };
         let moved = at_leader.write(WHAT, async |channel| {
             MaintenanceClient::new(channel).move_leader(cluster.request(request)).await

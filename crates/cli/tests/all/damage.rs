@@ -206,7 +206,7 @@ fn a_member_that_differs_never_serves_its_state_and_recovers() {
 }
 
 #[test]
-fn without_a_majority_that_agrees_nothing_is_overwritten() {
+fn without_a_majority_that_agrees_the_members_refuse_until_the_operator_chooses() {
     let values = ["one", "two", "three"];
     let mut cluster = cluster_with_values(values);
     for name in NAMES {
@@ -227,5 +227,25 @@ fn without_a_majority_that_agrees_nothing_is_overwritten() {
         assert!(page("/health").contains("ALARM CORRUPT"));
         assert!(page("/readyz").contains("[-]data_corruption failed"));
         assert!(page("/livez").starts_with("HTTP/1.1 200"));
+    }
+    for call in [&["get", "k"][..], &["put", "k", "four"]] {
+        let output = cluster.run(&[call, &["--timeout=1s"]].concat());
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success() && error.contains("no majority agrees"), "{error}");
+    }
+
+    // The operator can still act.
+    let folder = tempfile::tempdir().expect("a folder");
+    cluster.exec(&["snapshot", "save", &folder.path().join("copy").to_string_lossy()]);
+    cluster.changes(&["member", "add", "n4", "--learner", "--peer-urls=http://127.0.0.1:1"]);
+    cluster.changes(&["member", "remove", "n4"]);
+
+    cluster.exec(&["member", "choose-state", "n2"]);
+    for name in NAMES {
+        let client = crate::common::Client { endpoints: cluster.endpoint(name) };
+        let read =
+            || Some(client.run(&["get", "k", "--value-only"])).filter(|it| it.status.success());
+        assert_eq!(crate::common::eventually("it serves", read).stdout, b"two\n");
+        assert_eq!(states_set_aside(&cluster, name).len(), usize::from(name != "n2"));
     }
 }

@@ -3,7 +3,7 @@
 use super::presence::{is_answered, is_broken};
 use super::{Case, list, majority};
 use crate::{Cause, Contact, Facts, Member, Program, Service};
-use std::collections::BTreeMap;
+use driftless_node::health::{StateProblem, Voter, Voters};
 
 /// An entry must be stored and committed by this sample of the leader's log, which is two or three seconds old.
 const OVERDUE_SAMPLE: usize = 2;
@@ -34,6 +34,8 @@ impl Case<'_> {
             "The voters that the leader reaches are in too few zones."
         } else if leader.is_some_and(|it| it.refuses_writes || it.store.is_over_quota) {
             "Writes are refused for lack of space."
+        } else if self.all_refuse_their_states() {
+            "The data of the members differs, so they refuse requests."
         } else if has_alarm {
             "An alarm refuses writes."
         } else if leader.is_some_and(commits_nothing) {
@@ -42,6 +44,15 @@ impl Case<'_> {
             return None;
         };
         Some(reason.to_owned())
+    }
+
+    fn all_refuse_their_states(&self) -> bool {
+        let mut with_data = self.members.iter().filter(|it| !it.is_witness && self.runs(it));
+        with_data.all(|member| self.refuses_its_state(member))
+    }
+
+    fn refuses_its_state(&self, member: &Member) -> bool {
+        self.state_problem(member).is_some_and(StateProblem::stops_service)
     }
 
     /// Whether a leader reaches a majority, which a change of the membership needs.
@@ -76,7 +87,7 @@ impl Case<'_> {
     }
 
     pub(super) fn has_no_known_fault(&self, member: &Member) -> bool {
-        use Cause::{Behind, CutOff, Differs, Failing, FullDisk};
+        use Cause::{Behind, CutOff, Failing, FullDisk};
         // The unknown cause may be its link or its disk.
         let fails_writes = self.has(member, &[Failing])
             && member.fresh().is_some_and(|facts| facts.failing.contains(&Service::Writes));
@@ -84,7 +95,8 @@ impl Case<'_> {
             && !fails_writes
             && self.leader_known()
             && self.is_reached(member)
-            && !self.has(member, &[CutOff, Differs, FullDisk, Behind])
+            && !self.has(member, &[CutOff, FullDisk, Behind])
+            && !self.refuses_its_state(member)
             && !is_stalled(member)
             && self.lack(member).is_none()
     }
@@ -124,25 +136,22 @@ fn commits_nothing(leader: &Facts) -> bool {
         && log.last_before.get(OVERDUE_SAMPLE).is_some_and(|last| *last > log.committed)
 }
 
-/// How many of the voters that count may fail before they are no quorum. `None` if they are none now.
-///
-/// A quorum is a majority with data in enough zones. As in the algorithm, an unknown zone is a separate one.
-pub(super) fn spare(members: &[Member], counts: impl Fn(&Member) -> bool) -> Option<usize> {
-    let voters = || members.iter().filter(|it| it.votes);
-    let mut zones = BTreeMap::new();
-    for member in voters().filter(|it| !it.is_witness) {
-        let zone = member.facts.as_ref().and_then(|facts| facts.zone.as_ref()).ok_or(&member.id);
-        *zones.entry(zone).or_insert(0) += usize::from(counts(member));
+/// The voters, by their places in `members`.
+fn voters(members: &[Member]) -> Voters<usize, &String> {
+    let mut voters = Voters { all: Vec::new(), commit_zones_min: 0 };
+    for (id, member) in members.iter().enumerate().filter(|(_, it)| it.votes) {
+        let facts = member.facts.as_ref();
+        let zone = facts.and_then(|facts| facts.zone.as_ref());
+        voters.all.push(Voter { id, is_witness: member.is_witness, zone });
+        let commit_zones = facts.map_or(0, |facts| facts.commit_zones as usize);
+        voters.commit_zones_min = voters.commit_zones_min.max(commit_zones);
     }
-    let configured = voters().filter_map(|it| Some(it.facts.as_ref()?.commit_zones)).max();
-    let needed = (configured.unwrap_or(0) as usize).min(zones.len()).max(1);
-    let mut sizes: Vec<usize> = zones.into_values().collect();
-    sizes.sort_unstable();
-    // Without these voters, only the largest zones are left, and they are one too few.
-    let decisive: usize = sizes.iter().rev().skip(needed - 1).sum();
-    let beyond_majority =
-        voters().filter(|it| counts(it)).count().checked_sub(majority(members))?;
-    Some(beyond_majority.min(decisive.checked_sub(1)?))
+    voters
+}
+
+/// How many of the voters that count may fail before they are no quorum. `None` if they are none now.
+pub(super) fn spare(members: &[Member], counts: impl Fn(&Member) -> bool) -> Option<usize> {
+    voters(members).spare(|place| counts(&members[*place]))
 }
 
 /// Why a member must not stop.
@@ -158,10 +167,12 @@ pub struct Refusal {
 /// [judged](crate::judge).
 pub fn may_stop(members: &[Member], member: &Member) -> Result<(), Refusal> {
     let is_other = |it: &Member| it.id != member.id;
-    if !member.votes || spare(members, |it| is_other(it) && it.is_working).is_some() {
+    let place = members.iter().take_while(|it| is_other(it)).count();
+    let voters = voters(members);
+    if voters.may_stop(&place, |other| members[*other].is_working) {
         return Ok(());
     }
-    let is_final = spare(members, is_other).is_none();
+    let is_final = !voters.may_stop(&place, |_| true);
     let reason = if is_final {
         "every quorum of this cluster includes it".to_owned()
     } else {

@@ -2,6 +2,7 @@
 
 use super::{Case, duration, list};
 use crate::{Cause, Certificate, Contact, Facts, Member, Store, not_compared};
+use driftless_node::health::StateProblem;
 use std::collections::BTreeMap;
 
 /// Without a quota, history is measured against etcd's default.
@@ -12,18 +13,34 @@ const USUAL_QUOTA: u64 = 2 << 30;
 const EXPIRY_S: i64 = 30 * 86_400;
 
 impl Case<'_> {
+    /// The most serious problem that any member reports for the state of `member`.
+    pub(super) fn state_problem(&self, member: &Member) -> Option<StateProblem> {
+        let reported = self.reporting().into_iter().flat_map(|(reporter, Facts { store, .. })| {
+            let is_own = reporter.id == member.id;
+            [
+                store
+                    .differing
+                    .contains(&not_compared(&member.id))
+                    .then_some(StateProblem::NotCompared),
+                (is_own && store.is_undecided).then_some(StateProblem::Undecided),
+                (is_own && store.needs_choice).then_some(StateProblem::NeedsChoice),
+                store.differing.contains(&member.id).then_some(StateProblem::Differs),
+            ]
+        });
+        reported.flatten().max()
+    }
+
     pub(super) fn differing(&mut self) {
         let reporting = self.reporting();
-        let is_listed =
-            |id: &String| reporting.iter().any(|(_, facts)| facts.store.differing.contains(id));
         for member in self.members {
-            if is_listed(&member.id) {
+            let problem = self.state_problem(member);
+            if problem == Some(StateProblem::Differs) {
                 let text =
                     format!("The data of {} differs from that of the majority.", member.label());
                 let remedy =
                     "It recovers from the others by itself. Check its memory and its disk.";
                 self.add(Cause::Differs, Some(member), text, remedy);
-            } else if is_listed(&not_compared(&member.id)) {
+            } else if problem == Some(StateProblem::NotCompared) {
                 let text = format!(
                     "{} takes no part in the comparisons, so its data may differ.",
                     member.label()
@@ -35,7 +52,8 @@ impl Case<'_> {
         }
         if reporting.iter().any(|(_, facts)| facts.store.is_undecided) {
             let text = "The data of the members differs, and no majority agrees.".to_owned();
-            let remedy = "Save a snapshot of each member, and decide which one is right.";
+            let remedy = "Start all voters. If that does not decide, save a snapshot of each member, and run \
+                          `driftless member choose-state` for the right one.";
             self.add(Cause::Differs, None, text, remedy);
         }
     }

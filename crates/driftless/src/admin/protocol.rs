@@ -30,6 +30,8 @@ pub enum Request<'a> {
     MoveLeader(&'a str),
     /// Re-admits a member that has replaced its disk, and restores its role.
     Readmit(&'a str),
+    /// Makes the state of this member that of its group. A host does so for each group that needs it.
+    ChooseState,
     /// The state of the state machine, or a backup of all groups.
     Export,
     /// The verdict and the status, which are negative unless all members are healthy.
@@ -72,6 +74,7 @@ impl<'a> Request<'a> {
             ["remove", member] => Self::Remove(member),
             ["move-leader", member] => Self::MoveLeader(member),
             ["readmit", member] => Self::Readmit(member),
+            ["choose-state"] => Self::ChooseState,
             ["export"] => Self::Export,
             ["check"] => Self::Check,
             ["may-stop"] => Self::MayStop,
@@ -104,6 +107,7 @@ impl fmt::Display for Request<'_> {
             Self::Remove(member) => write!(f, "remove {member}"),
             Self::MoveLeader(member) => write!(f, "move-leader {member}"),
             Self::Readmit(member) => write!(f, "readmit {member}"),
+            Self::ChooseState => f.write_str("choose-state"),
             Self::Export => f.write_str("export"),
             Self::Check => f.write_str("check"),
             Self::MayStop => f.write_str("may-stop"),

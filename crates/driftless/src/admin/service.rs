@@ -8,6 +8,7 @@ use super::verdict::Verdict;
 use crate::handle::{Handle, TIMEOUT};
 use crate::net::inquiry::inquire;
 use crate::net::security::Security;
+use crate::operations::choice::despite_difference;
 use crate::operations::inquiries::Respondent;
 use crate::operations::snapshots::SnapshotError;
 use crate::storage::export_file::Export;
@@ -68,6 +69,13 @@ impl<M: StateMachine> MemberService<M> {
             Request::Remove(word) => self.remove(member(word)?).await?,
             Request::MoveLeader(word) => self.move_leader(member(word)?).await?,
             Request::Readmit(word) => self.readmit(member(word)?).await?,
+            Request::ChooseState => {
+                in_time(self.handle.choose_state()).await??;
+                log::warn!("an operator has chosen the state of this member");
+                "The state of this member is chosen. Each member with another state saves that as \
+                 `corrupt-INDEX`, and loads this one.\n"
+                    .to_owned()
+            }
             Request::Export => return self.export().await.map(Reply::Export),
             _ => {
                 return Err(Refused(
@@ -93,8 +101,7 @@ impl<M: StateMachine> MemberService<M> {
             });
         }
         let answers = inquiries.join_all().await.into_iter().chain([(own, own_answer)]).collect();
-        let comparison = self.handle.watch_comparison().borrow().clone();
-        Verdict::of(own, &members, &comparison, &answers)
+        Verdict::of(own, &members, &answers)
     }
 
     async fn remove(&self, id: NodeId) -> Result<String, AdminError> {
@@ -181,7 +188,7 @@ impl<M: StateMachine> MemberService<M> {
     }
 
     async fn export(&self) -> Result<Export, AdminError> {
-        in_time(self.handle.read_barrier(self.handle.deadline())).await??;
+        despite_difference(in_time(self.handle.read_barrier(self.handle.deadline())).await?)?;
         match self.handle.open_new_snapshot().await {
             Ok(Ok(export)) => Ok(export),
             Ok(Err(error)) => Err(Refused(format!("the member cannot read its snapshot: {error}"))),

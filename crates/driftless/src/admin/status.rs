@@ -2,6 +2,7 @@
 
 use crate::handle::Handle;
 use crate::operations::prometheus::verdict;
+use driftless_node::health::StateProblem;
 use driftless_node::machine::StateMachine;
 use driftless_node::{MemberKind, Readmission, Status};
 use std::time::Duration;
@@ -29,6 +30,11 @@ pub(super) fn text<M: StateMachine>(handle: &Handle<M>, is_replacement: bool) ->
             "problem     the consensus thread has been blocked for {late:.0?}, so these values are \
              old: check `apply`"
         ));
+    }
+    let comparison = handle.watch_comparison().borrow().clone();
+    let of_own = StateProblem::known_to(node_id, &comparison).filter(|(id, _)| *id == node_id);
+    if let Some((_, problem)) = of_own.max().filter(|(_, problem)| problem.stops_service()) {
+        lines.push(format!("problem     this member {problem}"));
     }
     if status.low_space {
         lines.push("problem     the disk is nearly full".to_owned());

@@ -1,9 +1,10 @@
 //! The verdict on a single group, for `driftless app status --check` and `--may-stop`. A member counts as healthy only
 //! if it has said so.
 
-use crate::net::inquiry::{Answer, Standing};
+use crate::net::inquiry::{Answer, MemberView, Standing};
+use driftless_node::health::{StateProblem, Voter, Voters};
 use driftless_node::raft::NodeId;
-use driftless_node::{Comparison, MemberKind, Members};
+use driftless_node::{MemberKind, Members};
 use std::collections::BTreeMap;
 use std::fmt;
 
@@ -12,20 +13,15 @@ mod tests;
 
 pub(super) struct Verdict {
     problems: Vec<String>,
-    /// Whether a member has confirmed the membership with a leader.
+    /// Whether a member has confirmed the membership with a leader, and serves its state.
     is_available: bool,
     /// Whether the other healthy voters can elect a leader.
     pub(super) may_stop: bool,
 }
 
 impl Verdict {
-    /// `members` and `comparison` are those of the member `own`. `answers` has an entry for each of the members.
-    pub(super) fn of(
-        own: NodeId,
-        members: &Members,
-        comparison: &Comparison,
-        answers: &BTreeMap<NodeId, Answer>,
-    ) -> Self {
+    /// `members` are those of the member `own`. `answers` has an entry for each of the members.
+    pub(super) fn of(own: NodeId, members: &Members, answers: &BTreeMap<NodeId, Answer>) -> Self {
         let mut problems = Vec::new();
         let mut views = BTreeMap::new();
         let mut empty = Vec::new();
@@ -42,7 +38,11 @@ impl Verdict {
 
         let ids = || members.members.keys().map(|id| id.0);
         let current = || views.values().filter(|view| view.is_current);
-        let is_available = current().next().is_some();
+        let refuses = |id| state_problem(&views, id).is_some_and(StateProblem::stops_service);
+        let has_data =
+            |id| members.members.get(&id).is_none_or(|it| it.kind != MemberKind::Witness);
+        let is_available =
+            current().map(|view| NodeId(view.id)).any(|id| has_data(id) && !refuses(id));
         let is_settled =
             !members.joint && current().all(|view| view.members.keys().copied().eq(ids()));
         if !is_settled {
@@ -51,8 +51,8 @@ impl Verdict {
 
         let kind = |id: &NodeId| members.members.get(id).map(|member| member.kind);
         let votes = |id: &NodeId| kind(id).is_some_and(|kind| kind != MemberKind::Learner);
-        let voters = members.members.keys().filter(|id| votes(id)).count();
-        let remedy = if 2 * empty.iter().filter(|id| votes(id)).count() < voters {
+        let voters = voters(members, &views);
+        let remedy = if 2 * empty.iter().filter(|id| votes(id)).count() < voters.all.len() {
             "run `driftless app replace-disk` there"
         } else {
             "the others are no quorum, so see docs/library/operating.md#a-lost-majority"
@@ -65,12 +65,12 @@ impl Verdict {
         for (id, view) in &views {
             let lacks = |other: &&NodeId| *other != id && !view.reached.contains(&other.0);
             let unreached = serving().map(|(other, _)| other).filter(|it| votes(it)).find(lacks);
-            let problem = if let Some(problem) = &view.problem {
+            let of_state = state_problem(&views, *id);
+            problems.extend(of_state.map(|problem| format!("member {id}: it {problem}")));
+            let problem = if refuses(*id) {
+                continue;
+            } else if let Some(problem) = &view.problem {
                 problem.clone()
-            } else if comparison.differing.contains(id) {
-                "its state differs from the others".into()
-            } else if comparison.absent.contains(id) {
-                "it takes no part in comparisons".into()
             } else if let Some(other) = unreached.filter(|_| votes(id)) {
                 format!("it is not connected to member {other}")
             } else {
@@ -80,16 +80,36 @@ impl Verdict {
             problems.push(format!("member {id}: {problem}"));
         }
 
-        healthy.retain(|id| *id != own && votes(id));
-        let is_quorum = 2 * healthy.len() > voters;
-        let has_data = healthy.iter().any(|id| kind(id) == Some(MemberKind::Voter));
-        let may_stop = is_available && is_settled && is_quorum && has_data;
+        let may_stop =
+            is_available && is_settled && voters.may_stop(&own, |id| healthy.contains(id));
         Self { problems, is_available, may_stop }
     }
 
     pub(super) fn is_healthy(&self) -> bool {
         self.is_available && self.problems.is_empty()
     }
+}
+
+type Views<'a> = BTreeMap<NodeId, &'a MemberView>;
+
+/// The most serious problem that any member reports for the state of `member`.
+fn state_problem(views: &Views<'_>, member: NodeId) -> Option<StateProblem> {
+    let reported = views.values().flat_map(|view| &view.state_problems);
+    reported
+        .filter(|(id, _)| *id == member.0)
+        .filter_map(|(_, it)| StateProblem::from_number(*it))
+        .max()
+}
+
+fn voters(members: &Members, views: &Views<'_>) -> Voters<NodeId, u64> {
+    let voting = members.members.iter().filter(|(_, member)| member.kind != MemberKind::Learner);
+    let all = voting.map(|(&id, member)| Voter {
+        id,
+        is_witness: member.kind == MemberKind::Witness,
+        zone: views.get(&id).and_then(|view| view.zone),
+    });
+    let commit_zones_min = views.values().map(|view| view.commit_zones_min).max().unwrap_or(0);
+    Voters { all: all.collect(), commit_zones_min }
 }
 
 impl fmt::Display for Verdict {

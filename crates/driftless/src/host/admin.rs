@@ -70,6 +70,11 @@ impl Host {
                 self.hand_over().await?;
                 "This host has handed over its leaderships.\n".to_owned()
             }
+            Request::ChooseState => {
+                let count = self.choose_states().await?;
+                log::warn!("an operator has chosen the state of this host for {count} groups");
+                format!("Groups for which the state of this host is chosen: {count}.\n")
+            }
             Request::Drain(word) => {
                 self.drain(host_id(word)?).await?;
                 format!(
@@ -128,7 +133,7 @@ impl Host {
                     .await?;
                 Ok(Reply::Text(format!("Host {word} leads group {}.\n", group.0)))
             }
-            Some(request @ (Request::Metrics | Request::Export)) => {
+            Some(request @ (Request::Metrics | Request::Export | Request::ChooseState)) => {
                 self.ask_member(group, request).await
             }
             _ => Err(Refused("this command does not apply to one group".into())),

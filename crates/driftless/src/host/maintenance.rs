@@ -5,6 +5,7 @@ use super::handle::Host;
 use super::member_handle::AnyHandle;
 use super::tasks::for_each_group;
 use crate::operations::readiness::NotReady;
+use crate::operations::stop::StopTimes;
 use crate::typed::background::until;
 use driftless_host::summarise;
 use driftless_node::MemberKind;
@@ -51,16 +52,45 @@ impl Host {
         Err(NotReady(why))
     }
 
-    /// [Hands over](Self::hand_over) all leaderships, and then [stops](Self::stop) the host. If some remain after
-    /// `limit`, the host stops anyway.
+    /// [Hands over](Self::hand_over) all leaderships, saves the state of each group, and then [stops](Self::stop) the host.
+    /// The groups that are not saved within `limit` replay their logs at the next start. See
+    /// [`Handle::stop_gracefully`](crate::Handle::stop_gracefully).
     pub async fn stop_gracefully(self, limit: Duration) {
         let limited = self.with_timeout(limit);
-        match until(limited.deadline(), limited.hand_over()).await {
+        let times = StopTimes::of(limited.deadline());
+        match until(times.handed_over, limited.hand_over()).await {
             Some(Ok(())) => {}
             Some(Err(error)) => log::info!("{error}"),
             None => log::warn!("the host stops before it has handed over all leaderships"),
         }
-        self.stop().await;
+
+        let mut saves = Vec::new();
+        for (group, member) in self.view.borrow().started() {
+            // The member logs a failure, which must not end the work for the other groups.
+            saves.push((group, async move { member.any().prepare_stop().await.or(Ok(())) }));
+        }
+        let saved = until(times.saved, for_each_group(saves)).await;
+        times.finish(saved.is_some(), self.stop()).await;
+    }
+
+    /// Chooses the state of this host in each group whose member here refuses requests until that is done. Returns the
+    /// number of these groups.
+    pub(super) async fn choose_states(&self) -> Result<usize, GroupError> {
+        let mut choices = Vec::new();
+        for (group, member) in self.view.borrow().started() {
+            if member.any().needs_choice() {
+                choices.push((group, async move { Ok(member.any().choose_state().await?) }));
+            }
+        }
+        let count = choices.len();
+        let errors = for_each_group(choices).await?;
+        if errors.is_empty() {
+            return Ok(count);
+        }
+        Err(GroupError::Incomplete(format!(
+            "some groups have no chosen state:\n{}",
+            summarise(&errors)
+        )))
     }
 
     /// Transfers each leadership of this host to another voter, so that no group waits for an election when the host stops.

@@ -36,6 +36,10 @@ pub(super) trait AnyHandle: Any + Send + Sync {
     fn leads(&self) -> bool;
     fn hand_over(&self, deadline: Instant) -> Boxed<'_, bool>;
     fn read_barrier(&self, deadline: Instant) -> Boxed<'_, Result<(), RequestError>>;
+    fn prepare_stop(&self) -> Boxed<'_, Result<(), RequestError>>;
+    /// Whether the member refuses requests, and the choice of its state would end that.
+    fn needs_choice(&self) -> bool;
+    fn choose_state(&self) -> Boxed<'_, Result<(), RequestError>>;
     fn admin_service(&self) -> Box<dyn Service>;
 }
 
@@ -58,6 +62,20 @@ impl<M: StateMachine> AnyHandle for Handle<M> {
 
     fn read_barrier(&self, deadline: Instant) -> Boxed<'_, Result<(), RequestError>> {
         Box::pin(Handle::read_barrier(self, deadline))
+    }
+
+    fn prepare_stop(&self) -> Boxed<'_, Result<(), RequestError>> {
+        Box::pin(Handle::prepare_stop(self))
+    }
+
+    fn needs_choice(&self) -> bool {
+        let comparison = self.watch_comparison().borrow().clone();
+        (comparison.needs_choice || comparison.replay_mismatch.is_some())
+            && !comparison.differing.contains(&self.status().node_id)
+    }
+
+    fn choose_state(&self) -> Boxed<'_, Result<(), RequestError>> {
+        Box::pin(Handle::choose_state(self))
     }
 
     fn admin_service(&self) -> Box<dyn Service> {

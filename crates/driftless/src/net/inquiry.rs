@@ -85,6 +85,13 @@ pub(crate) struct MemberView {
     pub(crate) reached: BTreeSet<u64>,
     /// Why it is not healthy.
     pub(crate) problem: Option<String>,
+    /// The results of the comparisons that it knows: the ID of a member, and the number of a `StateProblem`.
+    #[serde(default)]
+    pub(crate) state_problems: Vec<(u64, u8)>,
+    #[serde(default)]
+    pub(crate) zone: Option<u64>,
+    #[serde(default)]
+    pub(crate) commit_zones_min: usize,
 }
 
 /// Asks the process at any of `addresses`, which are separated by commas.

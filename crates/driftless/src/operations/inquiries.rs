@@ -5,8 +5,10 @@ use crate::handle::Handle;
 use crate::net::inquiry::{
     Answer, INQUIRY_TIMEOUT, InquiryHandler, MemberView, Question, Standing,
 };
+use crate::operations::choice::despite_difference;
+use driftless_node::health::StateProblem;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Config, NodeId, Role};
+use driftless_node::raft::{Config, NodeId, Role, Zone};
 use driftless_node::{MemberKind, RequestError};
 use driftless_url::share_address;
 use std::sync::Arc;
@@ -22,6 +24,8 @@ pub(crate) struct Respondent<M: StateMachine> {
     handle: Handle<M>,
     timeout: Duration,
     cluster: ClusterId,
+    zone: Zone,
+    commit_zones_min: usize,
     /// Held during an addition, because two callers may ask for the same ID.
     adding: Mutex<()>,
 }
@@ -33,6 +37,8 @@ impl<M: StateMachine> Respondent<M> {
             handle: handle.with_timeout(timeout),
             timeout,
             cluster,
+            zone: config.zone,
+            commit_zones_min: config.commit_zones_min,
             adding: Mutex::new(()),
         })
     }
@@ -63,17 +69,22 @@ impl<M: StateMachine> Respondent<M> {
         let handle = &self.handle;
         // Without a leader, the caller may be the one that an election waits for.
         let barrier = match handle.status().leader {
-            Some(_) => handle.barrier_in_time().await,
+            Some(_) => despite_difference(handle.barrier_in_time().await),
             None => Err(RequestError::NoLeader),
         };
         let status = handle.status();
         let members = handle.members();
+        let comparison = handle.watch_comparison().borrow().clone();
+        let state_problems = StateProblem::known_to(status.node_id, &comparison);
         let mut view = MemberView {
             id: status.node_id.0,
             leader: status.leader.map(|id| id.0),
             is_current: barrier.is_ok(),
             removed: members.removed.iter().map(|id| id.0).collect(),
             problem: handle.readiness_after(barrier).err().map(|why| why.to_string()),
+            state_problems: state_problems.map(|(id, problem)| (id.0, problem as u8)).collect(),
+            zone: Some(self.zone.0),
+            commit_zones_min: self.commit_zones_min,
             ..MemberView::default()
         };
         if status.low_space {
@@ -104,7 +115,7 @@ impl<M: StateMachine> Respondent<M> {
         }
 
         // An earlier addition may have timed out, and still wait in the log.
-        handle.barrier_in_time().await.map_err(|error| error.to_string())?;
+        despite_difference(handle.barrier_in_time().await).map_err(|error| error.to_string())?;
         while handle.status().applied_index < before.last.index && Instant::now() < deadline {
             sleep(APPLY_POLL).await;
         }

@@ -1,11 +1,10 @@
-//! Whether a member is ready for requests, and its stop without an election.
+//! Whether a member is ready for requests.
 
 use crate::handle::Handle;
 use crate::typed::background::until;
 use driftless_node::machine::StateMachine;
 use driftless_node::{MemberKind, RequestError};
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
 
 /// Why a member or a host is not ready. The text is for people, and may change.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -21,14 +20,6 @@ impl<M: StateMachine> Handle<M> {
     pub async fn ready(&self) -> Result<(), NotReady> {
         self.check_role()?;
         self.readiness_after(self.barrier_in_time().await)
-    }
-
-    /// Hands over any leadership, and then [stops](Self::stop) the member. So the others need no election timeout. If
-    /// no voter has taken over within `limit`, the member stops anyway.
-    pub async fn stop_gracefully(self, limit: Duration) {
-        let deadline = self.with_timeout(limit).deadline();
-        until(deadline, self.hand_over(deadline)).await;
-        self.stop().await;
     }
 
     /// A read barrier that also times out while `apply` blocks the consensus thread.

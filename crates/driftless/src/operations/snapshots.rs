@@ -5,6 +5,7 @@
 
 use crate::handle::Handle;
 use crate::inbox::ApplicationMessage;
+use crate::operations::choice::despite_difference;
 use crate::storage::export_file::{self, Export};
 use driftless_node::RequestError;
 use driftless_node::machine::StateMachine;
@@ -45,6 +46,9 @@ impl<M: StateMachine> Handle<M> {
         if status.is_witness {
             return Err(RequestError::Witness.into());
         }
+        if self.watch_comparison().borrow().replay_mismatch.is_some() {
+            return Err(RequestError::ReplayMismatch.into());
+        }
         if status.applied_index == Index(0) {
             // A snapshot needs a last entry.
             self.read_barrier(self.deadline()).await?;
@@ -64,7 +68,7 @@ impl<M: StateMachine> Handle<M> {
     /// the file may still appear.
     pub async fn export(&self, file: impl AsRef<Path>) -> Result<Position, SnapshotError> {
         let file = file.as_ref().to_owned();
-        self.read_barrier(self.deadline()).await?;
+        despite_difference(self.read_barrier(self.deadline()).await)?;
         let opened = self.open_new_snapshot().await?;
         let (reply, written) = oneshot::channel();
         let path = file.clone();

@@ -8,6 +8,7 @@ use crate::wire::{ID_BYTES, put_ids, put_optional, read_ids, read_optional};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_node::SnapshotChunk;
 use driftless_node::codec::wire::{DecodeError, Reader, put_bytes, put_membership, put_position};
+use driftless_node::health::StateProblem;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::raft::{GroupId, Index, NodeId, Term, Zone};
 
@@ -109,7 +110,8 @@ impl HostResponse {
     }
 }
 
-fn put_facts(out: &mut BytesMut, HostFacts { zones, machines, agreed, problems }: &HostFacts) {
+fn put_facts(out: &mut BytesMut, facts: &HostFacts) {
+    let HostFacts { zones, machines, agreed, problems, commit_zones_min, state_problems } = facts;
     out.put_u32_le(zones.len() as u32);
     for (host, zone) in zones {
         out.put_u64_le(host.0);
@@ -130,6 +132,13 @@ fn put_facts(out: &mut BytesMut, HostFacts { zones, machines, agreed, problems }
     for problem in problems {
         put_bytes(out, problem.as_bytes());
     }
+    out.put_u32_le(*commit_zones_min);
+    out.put_u32_le(state_problems.len() as u32);
+    for (group, member, problem) in state_problems {
+        out.put_u64_le(group.0);
+        out.put_u64_le(member.0);
+        out.put_u8(*problem as u8);
+    }
 }
 
 fn read_facts(reader: &mut Reader) -> Result<HostFacts, DecodeError> {
@@ -146,6 +155,18 @@ fn read_facts(reader: &mut Reader) -> Result<HostFacts, DecodeError> {
     }
     for _ in 0..reader.u32("the number of problems")? {
         facts.problems.push(read_text(reader)?);
+    }
+
+    // The facts of 0.1.7 end here.
+    if reader.remaining() == 0 {
+        return Ok(facts);
+    }
+    facts.commit_zones_min = reader.u32("the number of zones for a commit")?;
+    for _ in 0..reader.u32("the number of results of comparisons")? {
+        let group = GroupId(reader.u64("a group")?);
+        let member = NodeId(reader.u64("a member")?);
+        let problem = StateProblem::from_number(reader.u8("its result")?);
+        facts.state_problems.extend(problem.map(|problem| (group, member, problem)));
     }
     Ok(facts)
 }

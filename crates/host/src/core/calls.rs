@@ -2,15 +2,13 @@
 
 use super::HostCore;
 use crate::calls::{CallId, HostRequest, HostResponse};
-use crate::metadata::host_of;
 use crate::port::HostAction;
 use crate::report::{HostFacts, HostReport};
-use crate::summary::name_groups;
 use bytes::Bytes;
 use driftless_node::Frame;
 use driftless_node::codec::HostFrame;
+use driftless_node::health::StateProblem;
 use driftless_node::raft::{GroupId, NodeId, Time};
-use std::collections::BTreeMap;
 
 impl HostCore {
     /// The response of this host to a survey.
@@ -32,6 +30,8 @@ impl HostCore {
             machines: self.shared.settings.machines.clone(),
             agreed: agreed.filter(|(_, version)| *version > 0).collect(),
             problems: self.problems(),
+            commit_zones_min: self.shared.settings.options.raft.commit_zones_min as u32,
+            state_problems: self.state_problems(),
         };
         HostResponse::Members(Box::new(HostReport { members, facts }))
     }
@@ -49,35 +49,15 @@ impl HostCore {
                     .into(),
             );
         }
-        problems.extend(self.problems_of_comparisons());
         problems
     }
 
-    fn problems_of_comparisons(&self) -> Vec<String> {
-        let mut differing = Vec::new();
-        let mut absent: BTreeMap<NodeId, Vec<GroupId>> = BTreeMap::new();
-        for (&group, member) in self.members.iter().filter(|(_, member)| member.is_running()) {
-            let comparison = member.node().comparison();
-            if comparison.is_undecided || comparison.differing.contains(&member.node().raft().id())
-            {
-                differing.push(group);
-            }
-            for &id in &comparison.absent {
-                absent.entry(host_of(id)).or_default().push(group);
-            }
-        }
-
+    fn state_problems(&self) -> Vec<(GroupId, NodeId, StateProblem)> {
         let mut problems = Vec::new();
-        if !differing.is_empty() {
-            let groups = name_groups(&differing);
-            problems.push(format!("has diverged from other hosts in {groups}: see its server log"));
-        }
-        for (NodeId(host), groups) in absent {
-            let groups = name_groups(&groups);
-            problems.push(format!(
-                "reports that host {host} takes no part in the comparisons of {groups}: drain host {host}, \
-                 but only if a majority of each group takes part"
-            ));
+        for (&group, member) in self.members.iter().filter(|(_, member)| member.is_running()) {
+            let known =
+                StateProblem::known_to(member.node().raft().id(), member.node().comparison());
+            problems.extend(known.map(|(id, problem)| (group, id, problem)));
         }
         problems
     }

@@ -8,7 +8,9 @@ use crate::job::FilesOutcome;
 use crate::port::Import;
 use crate::shared::{OWN_TOKENS, Shared};
 use driftless_node::raft::{Index, Membership, NodeId, Position};
-use driftless_node::{Answer, ClientRequest, Event, RequestToken, SnapshotDone, restored_state};
+use driftless_node::{
+    Answer, ClientRequest, Event, RequestError, RequestToken, SnapshotDone, restored_state,
+};
 use std::collections::BTreeMap;
 
 /// The tokens from here on belong to the read barriers of exports.
@@ -76,7 +78,9 @@ impl Member {
         else {
             return;
         };
-        if let Answer::Refused(error) = answer {
+        if let Answer::Refused(error) = answer
+            && *error != RequestError::Undecided
+        {
             waiting.remove(&call);
             shared.refuse(call, format!("cannot confirm that its member is up to date: {error}"));
         } else {

@@ -5,7 +5,8 @@ use super::placement::NO_LEADER;
 use crate::metadata::{GroupRecord, METADATA_GROUP, host_of};
 use crate::report::{Integrity, Running};
 use crate::summary::{name_groups, name_hosts, summarise};
-use driftless_node::raft::{GroupId, Membership, NodeId};
+use driftless_node::health::{StateProblem, Voter, Voters};
+use driftless_node::raft::{GroupId, Membership, NodeId, NodeSet, Zone};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -19,7 +20,7 @@ pub struct Health {
     pub groups: usize,
     /// Each group that is not whole, with the reasons. The texts are for people, and may change.
     pub problems: BTreeMap<GroupId, String>,
-    /// Those of these groups that are not known to have a leader with a majority.
+    /// Those of these groups that are not known to have a leader with a majority, or whose members all refuse requests.
     pub unavailable: Vec<GroupId>,
     /// The problems of the hosts themselves, and of their metadata group.
     pub host_problems: Vec<String>,
@@ -164,27 +165,55 @@ impl Survey {
             None => problems.push("NO LEADER with a majority is known".to_owned()),
         }
         let mut good = BTreeSet::new();
+        let mut has_serving_state = false;
         for &id in &members {
+            let state_problem = self.state_problems.get(&(group, id)).copied();
+            let is_refused = state_problem.is_some_and(StateProblem::stops_service);
+            problems.extend(
+                state_problem.map(|it| format!("the member on host {} {it}", host_of(id).0)),
+            );
+            if is_refused {
+                continue;
+            }
+            has_serving_state |= self.member(group, id).is_ok_and(|member| member.log.has_data(id));
             match self.check_member(group, id, leader) {
                 Ok(()) => _ = good.insert(id),
                 Err(problem) => problems.push(problem),
             }
         }
+
         // A membership that is not committed yet may be replaced by the one before it.
-        let spare = |good: &BTreeSet<NodeId>| {
-            leader?.log.memberships.iter().map(|members| spare_voters(members, good)).min()?
+        let memberships = leader.iter().flat_map(|leader| &leader.log.memberships);
+        let quorums: Vec<_> = memberships.flat_map(|members| self.voters_of(members)).collect();
+        let is_good = |id: &NodeId| good.contains(id);
+        let spare = quorums.iter().map(|voters| voters.spare(is_good)).min().flatten();
+        let may_stop = |id: &NodeId| {
+            leader.is_some() && quorums.iter().all(|voters| voters.may_stop(id, is_good))
         };
-        let tolerated_failures = spare(&good).unwrap_or(0);
-        good.retain(|id| host_of(*id) != this_host);
-        let needs_this_host =
-            members.iter().any(|id| host_of(*id) == this_host && !self.has_stopped(group, *id))
-                && spare(&good).is_none();
+        let mut own = members.iter().filter(|id| host_of(**id) == this_host);
         GroupHealth {
             problems,
-            is_available: leader.is_some(),
-            tolerated_failures,
-            needs_this_host,
+            is_available: leader.is_some() && has_serving_state,
+            tolerated_failures: spare.unwrap_or(0),
+            needs_this_host: own.any(|id| !self.has_stopped(group, *id) && !may_stop(id)),
         }
+    }
+
+    /// Each set of voters of which `members` needs a quorum.
+    fn voters_of(&self, members: &Membership) -> Vec<Voters<NodeId, Zone>> {
+        let voter = |&id: &NodeId| Voter {
+            id,
+            is_witness: members.is_witness(id),
+            zone: self.zone_of(host_of(id)),
+        };
+        let commit_zones_min = self.commit_zones_min as usize;
+        let voters =
+            |set: &NodeSet| Voters { all: set.iter().map(voter).collect(), commit_zones_min };
+        [&members.voters, &members.outgoing]
+            .into_iter()
+            .filter(|set| !set.is_empty())
+            .map(voters)
+            .collect()
     }
 
     fn check_member(
@@ -241,18 +270,6 @@ impl Survey {
             ))
         }
     }
-}
-
-/// How many of the `good` voters may fail. `None` if they are no quorum, or if none of them can lead.
-fn spare_voters(members: &Membership, good: &BTreeSet<NodeId>) -> Option<usize> {
-    let mut spare = good.iter().filter(|id| members.may_lead(**id)).count().checked_sub(1)?;
-    for voters in [&members.voters, &members.outgoing] {
-        if !voters.is_empty() {
-            let count = voters.iter().filter(|id| good.contains(id)).count();
-            spare = spare.min(count.checked_sub(voters.len() / 2 + 1)?);
-        }
-    }
-    Some(spare)
 }
 
 impl fmt::Display for Health {

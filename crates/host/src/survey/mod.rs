@@ -20,6 +20,7 @@ pub use recovery::RecoveryPlan;
 use crate::calls::HostResponse;
 use crate::metadata::{State, host_of};
 use crate::report::{HostFacts, MemberReport, MemberState, Running};
+use driftless_node::health::StateProblem;
 use driftless_node::raft::{GroupId, Index, NodeId, Zone};
 use std::collections::BTreeMap;
 
@@ -34,7 +35,10 @@ pub struct Survey {
     zones: BTreeMap<NodeId, Zone>,
     /// The newest version that any member of each group has agreed on.
     agreed: BTreeMap<GroupId, u32>,
+    commit_zones_min: u32,
     groups: BTreeMap<GroupId, Vec<MemberReport>>,
+    /// The most serious problem that any host reports for the state of each member.
+    state_problems: BTreeMap<(GroupId, NodeId), StateProblem>,
     /// The first commit index that a leader of each group has reported.
     targets: BTreeMap<GroupId, Index>,
 }
@@ -45,6 +49,7 @@ impl Survey {
         self.metadata = metadata;
         self.hosts.clear();
         self.groups.clear();
+        self.state_problems.clear();
         for (host, response) in responses {
             let outcome = match response {
                 HostResponse::Members(report) => {
@@ -98,6 +103,11 @@ impl Survey {
         for (&group, &version) in &facts.agreed {
             let agreed = self.agreed.entry(group).or_default();
             *agreed = version.max(*agreed);
+        }
+        self.commit_zones_min = self.commit_zones_min.max(facts.commit_zones_min);
+        for &(group, member, problem) in &facts.state_problems {
+            let worst = self.state_problems.entry((group, member)).or_insert(problem);
+            *worst = problem.max(*worst);
         }
     }
 

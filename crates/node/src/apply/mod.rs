@@ -14,6 +14,7 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::batch_ticks::BatchTicks;
 use crate::apply::sessions::{Admission, AdmittedCommand, Sessions};
 use crate::apply::tally::ComparisonEntry;
+use crate::comparison::replies::Summary;
 use crate::envelope::{Envelope, OpenSession, SessionId};
 use crate::port::{ApplyJob, StopReason};
 use crate::storage::cache::entry_cost;
@@ -82,6 +83,8 @@ pub(crate) struct Prepared {
     pub(crate) changes_members: bool,
     /// Whether there is a step of a comparison among the entries.
     pub(crate) has_comparison: bool,
+    /// The leaders' summaries of earlier replies.
+    pub(crate) summaries: Vec<Summary>,
     /// The first entry that arrived without its data. Only witnesses may receive such entries.
     pub(crate) placeholder: Option<Position>,
 }
@@ -298,6 +301,7 @@ impl Applier {
             prepared.bytes += entry_cost(entry) as u64;
             match entry.kind {
                 EntryKind::Noop => {
+                    prepared.summaries.extend(Summary::decode(&entry.payload));
                     let Some(step) = ComparisonEntry::decode(&entry.payload) else { continue };
                     applied_members.apply_comparison(entry.position.index, step);
                     prepared.has_comparison = true;

@@ -17,16 +17,25 @@ pub(crate) enum ComparisonEntry {
     Begin { after: Index },
     /// The digest of the state that `member` had at entry `at`.
     Digest { at: Index, member: NodeId, digest: u64 },
+    /// The operator has chosen the state that `member` had at entry `at`. It has no effect if a majority agrees.
+    Choice { at: Index, member: NodeId },
 }
 
 const BEGIN: u8 = 1;
 const DIGEST: u8 = 2;
+
+/// The digest with which `member` answers without vouching for its state. No other member has it.
+pub(crate) fn void_digest(member: NodeId) -> u64 {
+    u64::from_le_bytes(*b"no state") ^ member.0
+}
 
 impl ComparisonEntry {
     pub(crate) fn encode(self) -> Bytes {
         let (kind, words): (u8, &[u64]) = match self {
             Self::Begin { after } => (BEGIN, &[after.0]),
             Self::Digest { at, member, digest } => (DIGEST, &[at.0, member.0, digest]),
+            // As a digest for entry 0, it passes the leaders of all releases, and has no effect on older members.
+            Self::Choice { at, member } => (DIGEST, &[0, member.0, at.0]),
         };
         std::iter::once(kind).chain(words.iter().flat_map(|word| word.to_le_bytes())).collect()
     }
@@ -39,8 +48,12 @@ impl ComparisonEntry {
                 Some(Self::Begin { after: Index(u64::from_le_bytes(*after)) })
             }
             (DIGEST, (&[at, member, digest], [])) => {
-                let [at, member, digest] = [at, member, digest].map(u64::from_le_bytes);
-                Some(Self::Digest { at: Index(at), member: NodeId(member), digest })
+                Some(match [at, member, digest].map(u64::from_le_bytes) {
+                    [0, member, at] => Self::Choice { at: Index(at), member: NodeId(member) },
+                    [at, member, digest] => {
+                        Self::Digest { at: Index(at), member: NodeId(member), digest }
+                    }
+                })
             }
             _ => None,
         }
@@ -60,6 +73,15 @@ pub(crate) struct Tally {
     /// The members whose last digest is for a comparison that has not begun here. They have applied other entries
     /// than this member, so this set is not replicated, and is in no snapshot.
     pub(crate) out_of_step: BTreeSet<NodeId>,
+    /// The last choice that has taken effect. It is in no snapshot either.
+    pub(crate) last_choice: Option<AppliedChoice>,
+}
+
+/// The state of `member` was chosen by the entry at `entry`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct AppliedChoice {
+    pub(crate) entry: Index,
+    pub(crate) member: NodeId,
 }
 
 impl Tally {
@@ -82,17 +104,21 @@ impl Tally {
             {
                 self.out_of_step.insert(member);
             }
-            ComparisonEntry::Begin { .. } | ComparisonEntry::Digest { .. } => {}
+            ComparisonEntry::Choice { at, member }
+                if at == self.at && self.may_be_chosen(member, members) =>
+            {
+                self.choose(member);
+                self.last_choice = Some(AppliedChoice { entry: index, member });
+            }
+            ComparisonEntry::Begin { .. }
+            | ComparisonEntry::Digest { .. }
+            | ComparisonEntry::Choice { .. } => {}
         }
     }
 
     fn judge(&mut self, members: &Membership) {
         let Some(majority) = self.majority(members) else {
-            let counts =
-                |id: &NodeId| members.voters.contains(id) && !self.differing.contains_key(id);
-            let mut digests = self.digests.iter().filter(|(id, _)| counts(id)).map(|(_, it)| it);
-            let first = digests.next();
-            self.is_undecided |= digests.any(|digest| Some(digest) != first);
+            self.is_undecided |= self.has_conflict(members);
             return;
         };
         self.is_undecided = false;
@@ -105,12 +131,57 @@ impl Tally {
         }
     }
 
+    fn may_be_chosen(&self, member: NodeId, members: &Membership) -> bool {
+        self.has_digest_of(member)
+            && !self.differing.contains_key(&member)
+            && self.majority(members).is_none()
+    }
+
+    /// The members with another digest than `winner` differ. A late digest must not give their state a majority.
+    fn choose(&mut self, winner: NodeId) {
+        let chosen = self.digests[&winner];
+        for (member, digest) in &mut self.digests {
+            if *digest == chosen {
+                self.differing.remove(member);
+            } else {
+                self.differing.insert(*member, self.at);
+                *digest = void_digest(*member);
+            }
+        }
+        if chosen == void_digest(winner) {
+            self.digests.remove(&winner);
+        }
+        self.is_undecided = false;
+    }
+
     /// The digest of more than half of the voters that store data.
-    fn majority(&self, members: &Membership) -> Option<u64> {
-        let voters = || data_voters(members);
-        let digests = || voters().filter_map(|id| self.digests.get(id)).copied();
-        let count = |digest: u64| digests().filter(|other| *other == digest).count();
-        digests().find(|digest| 2 * count(*digest) > voters().count())
+    pub(crate) fn majority(&self, members: &Membership) -> Option<u64> {
+        majority(&self.digests, members)
+    }
+
+    /// Whether voters have different digests in the current comparison, or so many are void that the others are no
+    /// majority. A voter that is known to differ does not count.
+    pub(crate) fn has_conflict(&self, members: &Membership) -> bool {
+        let mut digests = BTreeSet::new();
+        let mut void_count = 0;
+        for id in data_voters(members).filter(|id| !self.differing.contains_key(id)) {
+            match self.digests.get(id) {
+                Some(&digest) if digest == void_digest(*id) => void_count += 1,
+                digest => digests.extend(digest.copied()),
+            }
+        }
+        digests.len() > 1 || void_count > 0 && 2 * void_count >= data_voters(members).count()
+    }
+
+    /// Whether a member has answered with a void digest, and waits for a majority that can repair it.
+    pub(crate) fn has_unjudged_void(&self) -> bool {
+        let is_unjudged = |id: &NodeId| !self.differing.contains_key(id);
+        self.digests.iter().any(|(id, digest)| *digest == void_digest(*id) && is_unjudged(id))
+    }
+
+    /// Whether `member` has a digest in the current comparison, or is known to differ.
+    pub(crate) fn has_answer_of(&self, member: NodeId) -> bool {
+        self.has_digest_of(member) || self.differing.contains_key(&member)
     }
 
     /// Whether so many voters are out of step that no majority can confirm the state of this member.
@@ -161,12 +232,20 @@ impl Tally {
             is_undecided: reader.bool("whether the comparison is undecided")?,
             digests: take_rows(reader, |digest| digest)?,
             differing: take_rows(reader, Index)?,
-            out_of_step: BTreeSet::new(),
+            ..Self::default()
         })
     }
 }
 
-fn data_voters(members: &Membership) -> impl Iterator<Item = &NodeId> {
+/// The digest of more than half of the voters that store data.
+pub(crate) fn majority(digests: &BTreeMap<NodeId, u64>, members: &Membership) -> Option<u64> {
+    let of = |id: &NodeId| digests.get(id).copied().filter(|digest| *digest != void_digest(*id));
+    let digests = || data_voters(members).filter_map(of);
+    let count = |digest: u64| digests().filter(|other| *other == digest).count();
+    digests().find(|digest| 2 * count(*digest) > data_voters(members).count())
+}
+
+pub(crate) fn data_voters(members: &Membership) -> impl Iterator<Item = &NodeId> {
     members.voters.iter().filter(|id| !members.is_witness(**id))
 }
 

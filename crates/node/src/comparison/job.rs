@@ -41,8 +41,18 @@ pub(super) enum JobResult {
     SetAside(Result<String, String>),
 }
 
+impl ComparisonDone {
+    /// The entry of the state, and its digest or the reason why there is none. `None` for another job.
+    pub(crate) fn digest(&self) -> Option<(Index, &Result<u64, String>)> {
+        match &self.result {
+            JobResult::Digest(result) => Some((self.at, result)),
+            JobResult::SetAside(_) => None,
+        }
+    }
+}
+
 impl ComparisonJob {
-    pub(super) fn digest(at: Index, frozen: Box<dyn Snapshot>) -> Self {
+    pub(crate) fn digest(at: Index, frozen: Box<dyn Snapshot>) -> Self {
         Self { hasher: Some(XxHash64::with_seed(0)), ..Self::set_aside(at, frozen) }
     }
 

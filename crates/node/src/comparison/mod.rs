@@ -7,20 +7,34 @@
 //! state to a file, and then recovers like a member whose snapshot is lost (`log_repair.rs`). It
 //! serves again when a later comparison shows that it agrees. All the time, it votes and stores
 //! entries, because its log is not in doubt.
+//!
+//! | file | job |
+//! |---|---|
+//! | `replies.rs`, `suspicion.rs` | begin a comparison soon after members have answered differently |
+//! | `replay_check.rs` | judges the replay of a starting member by the digests in its log |
+//! | `dispute.rs` | decides when a difference without a majority stops this member |
+//! | `absence.rs` | finds the members that take no part |
 
 mod absence;
+pub(crate) mod dispute;
 mod job;
+pub(crate) mod replay_check;
+pub(crate) mod replies;
+mod suspicion;
 
 pub use job::{ComparisonDone, ComparisonJob};
 
 use crate::apply::applied_members::AppliedMembers;
-use crate::apply::tally::{ComparisonEntry, Tally};
+use crate::apply::tally::{ComparisonEntry, Tally, void_digest};
 use crate::port::{Action, Report};
 use absence::Attendance;
+use dispute::{ConnectedVoter, Dispute};
 use driftless_machine::StateMachine;
 use driftless_raft::{Index, Moment, NodeId, Time};
 use job::JobResult;
+use replies::Doubt;
 use std::collections::BTreeSet;
+use suspicion::Suspicion;
 
 /// The pause after a digest is this many times as long as its computation, which therefore takes at
 /// most 0.5% of a core.
@@ -39,8 +53,16 @@ pub struct Comparison {
     pub differing: BTreeSet<NodeId>,
     /// Whether voters differ, and no majority of them agrees. No state is replaced then.
     pub is_undecided: bool,
+    /// Whether that is so although every connected voter has answered. This member then refuses requests, until a further
+    /// voter makes a majority, or the operator chooses a state.
+    pub needs_choice: bool,
+    /// The entry at which the replay of this member has given another state than the log records. This member refuses
+    /// requests, until it has the state of a majority, or the operator chooses its state.
+    pub replay_mismatch: Option<Index>,
     /// Whether a majority has had the state of this member in a comparison since its start.
     pub is_confirmed: bool,
+    /// The entry of the last such comparison. After a crash, the replay of the log is checked up to there.
+    pub confirmed_at: Option<Index>,
     /// The entry at which the states were found to differ, while they do.
     pub found_at: Option<Index>,
     /// The members that apply the log, but take no part in the comparisons of the majority. Their states may differ,
@@ -50,6 +72,7 @@ pub struct Comparison {
 
 /// The part that this process takes in comparisons.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Comparer {
     /// `None` if the state machine offers nothing to compare.
     interval_us: Option<u64>,
@@ -66,6 +89,12 @@ pub(crate) struct Comparer {
     /// How often the state was replaced since this member last agreed with the majority.
     recoveries: u32,
     attendance: Attendance,
+    dispute: Dispute,
+    suspicion: Suspicion,
+    /// Whether this process has loaded a snapshot.
+    was_restored: bool,
+    /// Whether the state machine has ever reported a digest of a reply, as a typed one does.
+    pub(crate) has_reply_digests: bool,
     verdict: Comparison,
     /// Whether the tally may have changed since `verdict` was derived from it.
     is_outdated: bool,
@@ -91,6 +120,8 @@ enum ComparisonStage {
 /// The state of this member that decides when it asks for a comparison.
 pub(crate) struct ComparisonConditions {
     pub(crate) is_corrupt: bool,
+    /// Whether a refusal of requests can end only with a digest that this member has not given yet.
+    pub(crate) is_awaited: bool,
     pub(crate) is_low_on_space: bool,
     /// If this member does not lead: how long it waits for the leader to ask.
     pub(crate) follower_delay_us: Option<u64>,
@@ -120,6 +151,31 @@ impl Comparer {
 
     pub(crate) fn verdict(&self) -> &Comparison {
         &self.verdict
+    }
+
+    /// Whether this process knows if the members must refuse requests.
+    pub(crate) fn knows_dispute(&self) -> bool {
+        !matches!(self.dispute, Dispute::Unknown)
+    }
+
+    /// The replay has given another state at entry `at` than the log records.
+    pub(crate) fn refute_replay(&mut self, at: Index) {
+        self.verdict.replay_mismatch = Some(at);
+    }
+
+    /// The operator has chosen the state of this member. The next comparison records it.
+    pub(crate) fn accept_replay(&mut self) {
+        self.verdict.replay_mismatch = None;
+        self.due_at = Time(0);
+    }
+
+    /// A summary of the replies up to entry `last` calls for a comparison, unless there has been one since.
+    pub(crate) fn doubt(&mut self, doubt: Doubt, last: Index) {
+        match doubt {
+            _ if self.joined > Some(last) => {}
+            Doubt::Differs => self.suspicion.raise(),
+            Doubt::Incomplete => self.due_at = Time(0),
+        }
     }
 
     /// A leader has sent its commit index.
@@ -160,6 +216,7 @@ impl Comparer {
     pub(crate) fn freeze(
         &mut self,
         now: Time,
+        member: NodeId,
         applied: Index,
         machine: &mut impl StateMachine,
     ) -> Option<ComparisonJob> {
@@ -172,18 +229,30 @@ impl Comparer {
             | ComparisonStage::SettingAside
             | ComparisonStage::Recovering => None,
             ComparisonStage::Idle | ComparisonStage::Digesting | ComparisonStage::Reporting(_) => {
-                let job = machine.state_to_compare().map(|it| ComparisonJob::digest(applied, it));
-                self.stage =
-                    if job.is_some() { ComparisonStage::Digesting } else { ComparisonStage::Idle };
-                if job.is_some() {
-                    self.attendance.join(now, applied);
-                }
-                (self.joined, self.frozen_at) = (Some(applied), now);
+                self.joined = Some(applied);
+                self.frozen_at = now;
                 let interval_us = self.interval_us.filter(|_| !self.follows_commands);
                 self.due_at = now.after(interval_us.unwrap_or(u64::MAX));
-                job
+                self.suspicion.compare(now, self.interval_us.unwrap_or(0));
+
+                // A real digest of this state would judge the next replay.
+                if self.verdict.replay_mismatch.is_some() {
+                    let digest = void_digest(member);
+                    self.report(now, ComparisonEntry::Digest { at: applied, member, digest });
+                    return None;
+                }
+                self.stage = ComparisonStage::Idle;
+                let job = ComparisonJob::digest(applied, machine.state_to_compare()?);
+                self.stage = ComparisonStage::Digesting;
+                self.attendance.join(now, applied);
+                Some(job)
             }
         }
+    }
+
+    fn report(&mut self, now: Time, digest: ComparisonEntry) {
+        self.stage = ComparisonStage::Reporting(digest);
+        self.propose_at = now;
     }
 
     /// Handles the result of a job. If the state was set aside, returns after how many heartbeat
@@ -202,8 +271,7 @@ impl Comparer {
                 match result {
                     Ok(digest) => {
                         self.attendance = Attendance::default();
-                        let entry = ComparisonEntry::Digest { at: done.at, member, digest };
-                        (self.stage, self.propose_at) = (ComparisonStage::Reporting(entry), now);
+                        self.report(now, ComparisonEntry::Digest { at: done.at, member, digest });
                     }
                     Err(why) => {
                         self.stage = ComparisonStage::Idle;
@@ -232,6 +300,7 @@ impl Comparer {
         let due_at = match (self.stage, member) {
             (ComparisonStage::MustSetAside(at), _) => return at,
             (ComparisonStage::Reporting(_), Some(_)) => return Some(self.propose_at),
+            (ComparisonStage::Idle, Some(member)) if member.is_awaited => Time(0),
             (ComparisonStage::Idle, Some(member)) if member.is_corrupt => {
                 self.due_at.min(self.frozen_at.after(ASK_AGAIN_US))
             }
@@ -240,7 +309,8 @@ impl Comparer {
             (ComparisonStage::Idle, Some(member)) => {
                 // The leader asks first, so that the others need not.
                 let delay_us = member.follower_delay_us.filter(|_| self.joined.is_some());
-                self.due_at.max(self.paused_until).after(delay_us.unwrap_or(0))
+                let due_at = self.due_at.max(self.paused_until).after(delay_us.unwrap_or(0));
+                due_at.min(self.suspicion.due_at().unwrap_or(due_at))
             }
             _ => return None,
         };
@@ -290,8 +360,12 @@ impl Comparer {
             differing: tally.differing.keys().copied().collect(),
             is_undecided: tally.is_undecided,
             is_confirmed,
+            confirmed_at: agrees.then_some(tally.at).or(before.confirmed_at),
             absent: self.attendance.absent(me, is_confirmed, members),
+            ..*before
         };
+        // That member has reported a more exact cause.
+        let is_refuted = now.replay_mismatch.is_some();
         let differs =
             |&member: &NodeId| Report::StateDiffers { member, at: tally.differing[&member] };
         let undecided = Report::StatesUndecided { at: tally.at };
@@ -299,12 +373,43 @@ impl Comparer {
         let agrees = |member: &NodeId| Report::StateAgrees { member: *member };
         let reports = (now.differing.difference(&before.differing).map(differs))
             .chain(before.differing.difference(&now.differing).filter(is_member).map(agrees))
-            .chain((now.is_undecided && !before.is_undecided).then_some(undecided));
+            .chain((now.is_undecided && !before.is_undecided && !is_refuted).then_some(undecided));
         actions.extend(reports.map(Action::Report));
         for &member in now.absent.difference(&before.absent) {
             actions.push(Action::Report(Report::NotCompared { member }));
         }
+
+        if now.differing.contains(&me) && !before.differing.contains(&me) {
+            self.blame_restore(actions);
+        }
+        if is_found && before.found_at.is_none() {
+            self.suspicion = Suspicion::default();
+        }
         self.verdict = now;
+    }
+
+    /// Decides whether this member refuses requests because no majority agrees.
+    pub(crate) fn update_dispute(
+        &mut self,
+        members: &AppliedMembers,
+        connected: &[ConnectedVoter],
+        takes_part: bool,
+        actions: &mut Vec<Action>,
+    ) {
+        self.dispute.update(members.tally(), members.membership(), connected, takes_part);
+        let needs_choice = matches!(self.dispute, Dispute::Among(_));
+        if needs_choice && !self.verdict.needs_choice && self.verdict.replay_mismatch.is_none() {
+            actions.push(Action::Report(Report::ChoiceNeeded));
+            self.blame_restore(actions);
+        }
+        self.verdict.needs_choice = needs_choice;
+    }
+
+    /// Different replies after a snapshot was loaded are the sign of a field that the snapshot lacks.
+    fn blame_restore(&self, actions: &mut Vec<Action>) {
+        if self.was_restored && self.has_reply_digests && self.verdict.replay_mismatch.is_none() {
+            actions.push(Action::Report(Report::DiffersAfterRestore));
+        }
     }
 
     /// A snapshot has replaced the state, so earlier digests say nothing about it. Returns whether
@@ -315,6 +420,8 @@ impl Comparer {
             (self.due_at, self.paused_until) = (Time(0), Time(0));
         }
         self.joined = None;
+        self.was_restored = true;
+        self.verdict.replay_mismatch = None;
         self.is_outdated = true;
         self.recoveries += u32::from(stage == ComparisonStage::Recovering);
         stage == ComparisonStage::Recovering

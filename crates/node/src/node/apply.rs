@@ -34,7 +34,7 @@ impl Node {
             actions.push(Action::Snapshot(SnapshotJob::Load { meta }));
             return;
         }
-        if self.storage.repair.lacks_snapshot() {
+        if self.storage.repair.lacks_snapshot() || self.search_before_replay(actions) {
             return;
         }
 
@@ -44,7 +44,9 @@ impl Node {
         } else if self.may_save_snapshot() && self.knows_members() {
             self.save_snapshot(actions);
         }
-        self.apply_next_batch(actions);
+        if !self.lifecycle.is_stopping() {
+            self.apply_next_batch(actions);
+        }
     }
 
     fn save_snapshot(&mut self, actions: &mut Vec<Action>) {
@@ -106,6 +108,7 @@ impl Node {
         if self.applier.is_busy()
             || self.is_paused_for_comparison()
             || self.storage.repair.lacks_snapshot()
+            || self.lifecycle.is_stopping()
         {
             self.applier.keep_read_ahead(entries);
             return;
@@ -141,6 +144,7 @@ impl Node {
             session_events,
             changes_members,
             has_comparison,
+            summaries,
             placeholder,
         } = prepared;
         if entries == 0 {
@@ -185,6 +189,13 @@ impl Node {
             self.applied_through(through, actions);
             return;
         }
+        if !commands.is_empty()
+            || self.applier.ticks.first().is_some()
+            || !self.applier.ticks.later().is_empty()
+        {
+            self.lifecycle.last_change = Some(through.index);
+        }
+        self.replies.to_check = summaries;
         self.applier.begin_batch(through, admitted, commands);
         actions.extend(self.applier.job().map(Action::Apply));
     }
@@ -212,13 +223,15 @@ impl Node {
             Err(reason) => return actions.push(Action::Stop(reason)),
         };
 
-        let differs = self.differs(self.raft.id());
-        let mut fresh = admitted.iter().filter(|admitted| admitted.is_fresh);
-        for (admitted, reply) in fresh.by_ref().zip(replies) {
+        let fresh = || admitted.iter().filter(|admitted| admitted.is_fresh);
+        self.replies.add_batch(fresh().map(|admitted| admitted.position.index));
+
+        let is_in_doubt = self.refusal_of_state().is_some();
+        for (admitted, reply) in fresh().zip(replies) {
             if let Some(token) =
                 self.requests.proposals.applied(admitted.session, admitted.sequence)
             {
-                let answer = if differs {
+                let answer = if is_in_doubt {
                     Answer::Refused(RequestError::ReplyLost)
                 } else {
                     Answer::Applied { position: admitted.position, reply: reply.clone() }
@@ -235,6 +248,7 @@ impl Node {
 
     fn applied_through(&mut self, through: Position, actions: &mut Vec<Action>) {
         self.applier.advance_to(through);
+        self.check_replies();
         if !self.changes.is_idle() {
             self.changes.mark_due();
         }
@@ -275,8 +289,12 @@ impl Node {
     ) {
         let answer = match self.applier.sessions().outcome(session, sequence) {
             CommandOutcome::NotApplied => return,
-            CommandOutcome::Reply(reply) => Answer::Applied { position, reply },
-            CommandOutcome::ReplyLost => Answer::Refused(RequestError::ReplyLost),
+            CommandOutcome::Reply(reply) if self.refusal_of_state().is_none() => {
+                Answer::Applied { position, reply }
+            }
+            CommandOutcome::Reply(_) | CommandOutcome::ReplyLost => {
+                Answer::Refused(RequestError::ReplyLost)
+            }
         };
         if let Some(token) = self.requests.proposals.applied(session, sequence) {
             actions.push(Action::Answer { token, answer });

@@ -23,11 +23,22 @@ impl Node {
         actions: &mut Vec<Action>,
     ) {
         match request {
-            ClientRequest::Propose { token, .. } | ClientRequest::Read { token, .. }
+            ClientRequest::Propose { token, .. }
+            | ClientRequest::Read { token, .. }
+            | ClientRequest::ChooseState { token, .. }
                 if self.is_witness() =>
             {
                 refuse(token, RequestError::Witness, actions);
             }
+            ClientRequest::Propose { token, .. } | ClientRequest::Read { token, .. }
+                if self.lifecycle.is_stopping() =>
+            {
+                refuse(token, RequestError::Stopped, actions);
+            }
+            ClientRequest::ChooseState { token, deadline } => {
+                self.choices.add(moment.now, token, deadline)
+            }
+            ClientRequest::PrepareStop { token } => self.prepare_stop(token, actions),
             ClientRequest::Propose { token, command, deadline } => {
                 let (bytes, bytes_max) = (command.len(), self.command_bytes_max());
                 let taken = if bytes > bytes_max {
@@ -116,7 +127,7 @@ impl Node {
         self.confirm_reads(moment, actions);
     }
 
-    /// While requests were waiting, this member may have learnt that it is a witness, or that its state is corrupt.
+    /// While requests were waiting, this member may have learnt that it is a witness, or that its state is in doubt.
     fn refuse_if_unable_to_serve(&mut self, actions: &mut Vec<Action>) {
         if self.requests.proposals.is_idle() && self.requests.reads.is_idle() {
             return;
@@ -125,6 +136,14 @@ impl Node {
             RequestError::Witness
         } else if self.is_corrupt() {
             RequestError::Corrupt
+        } else if self.comparer.verdict().replay_mismatch.is_some() {
+            RequestError::ReplayMismatch
+        } else if self.comparer.verdict().needs_choice {
+            // A read is refused only once it is confirmed, because an export needs that confirmation.
+            let is_exempt = self.options.is_about_members;
+            let refused =
+                self.requests.proposals.refuse_unsent_except(RequestError::Undecided, is_exempt);
+            return refuse_all(refused, actions);
         } else {
             return;
         };
@@ -250,13 +269,11 @@ impl Node {
     }
 
     pub(super) fn serve_reads(&mut self, actions: &mut Vec<Action>) {
-        if self.requests.proposals.awaits_initial() {
+        if self.requests.proposals.awaits_initial() || self.awaits_verdict() {
             return;
         }
         for token in self.requests.reads.ready(self.applier.applied().index) {
-            let differs = self.differs(self.raft.id());
-            let answer =
-                if differs { Answer::Refused(RequestError::Corrupt) } else { Answer::ReadReady };
+            let answer = self.refusal_of_state().map_or(Answer::ReadReady, Answer::Refused);
             actions.push(Action::Answer { token, answer });
         }
     }

@@ -1,9 +1,10 @@
 //! The steps of a comparison that depend on the rest of the node. `comparison/mod.rs` explains them.
 
-use crate::apply::tally::Tally;
+use crate::apply::tally::{Tally, data_voters};
+use crate::comparison::dispute::ConnectedVoter;
 use crate::comparison::{Comparison, ComparisonConditions, ComparisonDone, ComparisonJob};
 use crate::node::Node;
-use crate::port::Action;
+use crate::port::{Action, RequestError};
 use driftless_codec::{EntryKind, Version};
 use driftless_machine::StateMachine;
 use driftless_raft::{Index, Moment, NodeId, Role, Time};
@@ -15,6 +16,7 @@ impl Node {
     pub fn enable_comparisons(&mut self, machine: &mut impl StateMachine) {
         let interval_us = self.options.compare_every_us;
         self.comparer.set_interval(machine.state_to_compare().map(|_| interval_us));
+        self.begin_replay_check();
     }
 
     /// The results of comparing the members' states.
@@ -37,12 +39,15 @@ impl Node {
         {
             return None;
         }
+        if self.is_at_replay_check() {
+            return self.freeze_for_replay_check(machine, actions);
+        }
         let applied = self.applier.applied().index;
         if self.has_new_verdict() {
             self.comparer.set_aside();
             self.storage.repair.discard_state(applied);
         }
-        let job = self.comparer.freeze(moment.now, applied, machine);
+        let job = self.comparer.freeze(moment.now, self.raft.id(), applied, machine);
         if !self.comparer.is_recovering() {
             self.advance_state_machine(actions);
         }
@@ -58,6 +63,9 @@ impl Node {
         busy_us: u64,
         actions: &mut Vec<Action>,
     ) {
+        if self.is_at_replay_check() {
+            return self.judge_replay(&done, actions);
+        }
         let (now, me) = (moment.now, self.raft.id());
         if let Some(intervals) = self.comparer.job_done(now, me, done, busy_us, actions) {
             self.storage
@@ -67,7 +75,7 @@ impl Node {
         }
     }
 
-    fn tally(&self) -> &Tally {
+    pub(super) fn tally(&self) -> &Tally {
         self.applier.members().tally()
     }
 
@@ -80,6 +88,23 @@ impl Node {
     /// it may only be replaying an old verdict.
     pub(super) fn is_corrupt(&self) -> bool {
         self.differs(self.raft.id()) && self.requests.proposals.session().is_some()
+    }
+
+    /// Why the state of this member must not answer a read or a command, if it must not.
+    pub(super) fn refusal_of_state(&self) -> Option<RequestError> {
+        let verdict = self.comparer.verdict();
+        if self.differs(self.raft.id()) {
+            Some(RequestError::Corrupt)
+        } else if verdict.replay_mismatch.is_some() {
+            Some(RequestError::ReplayMismatch)
+        } else {
+            verdict.needs_choice.then_some(RequestError::Undecided)
+        }
+    }
+
+    /// Whether this process does not know yet if its state may answer.
+    pub(super) fn awaits_verdict(&self) -> bool {
+        self.replay_check.is_some() || self.tally().is_undecided && !self.comparer.knows_dispute()
     }
 
     /// Whether snapshots of this member would spread a state that differs.
@@ -95,7 +120,10 @@ impl Node {
             && at > Index(0)
             && !self.comparer.has_joined(at)
             && self.takes_part_in_comparisons();
-        must_join || self.has_new_verdict() || self.comparer.is_setting_aside()
+        must_join
+            || self.has_new_verdict()
+            || self.comparer.is_setting_aside()
+            || self.is_at_replay_check()
     }
 
     /// Whether the state that this member has now was found to differ, and its recovery has not begun.
@@ -107,22 +135,50 @@ impl Node {
 
     /// Programs of different versions may encode one state differently, so only those of the agreed
     /// versions take part. A member without a session is still replaying old comparisons.
-    fn takes_part_in_comparisons(&self) -> bool {
-        let versions = self.version_status();
+    pub(super) fn takes_part_in_comparisons(&self) -> bool {
         self.comparer.is_enabled()
-            && versions.agreed.protocol >= Version::COMPARISON
-            && versions.agreed == versions.supported
+            && self.has_agreed_versions()
             && self.requests.proposals.session().is_some()
             && !self.is_witness()
             && !self.storage.repair.lacks_snapshot()
     }
 
+    /// Whether this program has the agreed versions, and these have comparisons.
+    pub(super) fn has_agreed_versions(&self) -> bool {
+        let versions = self.version_status();
+        versions.agreed.protocol >= Version::COMPARISON && versions.agreed == versions.supported
+    }
+
+    /// The data voters whose digests this member waits for.
+    pub(super) fn connected_voters(&self) -> Vec<ConnectedVoter> {
+        let connected = |&id: &NodeId| {
+            let versions = if id == self.raft.id() {
+                self.version_status().supported
+            } else {
+                self.peers.versions_of(id)?
+            };
+            Some(ConnectedVoter { id, has_agreed_versions: versions == self.agreed_versions() })
+        };
+        data_voters(self.applier.members().membership()).filter_map(connected).collect()
+    }
+
     /// When [`Node::advance_comparison`] has work.
     pub(super) fn comparison_deadline(&self) -> Option<Time> {
+        let summary_at = self.replies.deadline().filter(|_| self.summarises_replies());
+        self.next_step_at().into_iter().chain(summary_at).min()
+    }
+
+    /// When the next entry of a comparison is due.
+    fn next_step_at(&self) -> Option<Time> {
+        let is_open = self.tally().is_undecided
+            || self.tally().has_unjudged_void()
+            || self.comparer.verdict().replay_mismatch.is_some()
+            || !self.choices.is_empty();
         let can_propose = self.takes_part_in_comparisons() && self.raft.leader().is_some();
         let follows = self.raft.role() != Role::Leader;
         self.comparer.deadline(can_propose.then(|| ComparisonConditions {
             is_corrupt: self.is_corrupt(),
+            is_awaited: is_open && !self.comparer.has_joined(self.tally().at),
             is_low_on_space: self.storage.space.is_low(),
             follower_delay_us: follows.then_some(self.options.raft.election_timeout_us),
         }))
@@ -131,14 +187,64 @@ impl Node {
     /// Reports a new verdict, and proposes the entry that is due.
     pub(super) fn advance_comparison(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         if self.requests.proposals.session().is_some() {
-            self.comparer.update_verdict(self.raft.id(), self.applier.members(), actions);
+            self.update_verdict(actions);
         }
-        if self.comparison_deadline().is_none_or(|deadline| moment.now < deadline) {
+        self.advance_choices(moment, actions);
+        self.summarise_replies(moment, actions);
+
+        if self.next_step_at().is_none_or(|deadline| moment.now < deadline) {
             return;
         }
         let retry_at = moment.now.after(self.options.raft.election_timeout_us);
         if let Some(entry) = self.comparer.next_entry(self.applier.members().tally(), retry_at) {
             self.propose_own(moment, EntryKind::Noop, &[entry.encode()], actions);
+        }
+    }
+
+    fn update_verdict(&mut self, actions: &mut Vec<Action>) {
+        let members = self.applier.members();
+        self.comparer.update_verdict(self.raft.id(), members, actions);
+
+        // A new connection can change the dispute too.
+        let is_first = !self.comparer.knows_dispute();
+        if is_first || self.tally().is_undecided || self.comparer.verdict().needs_choice {
+            let (connected, takes_part) =
+                (self.connected_voters(), self.takes_part_in_comparisons());
+            self.comparer.update_dispute(members, &connected, takes_part, actions);
+        }
+        if is_first {
+            self.serve_reads(actions);
+        }
+    }
+
+    fn summarises_replies(&self) -> bool {
+        self.raft.role() == Role::Leader
+            && self.takes_part_in_comparisons()
+            && self.refusal_of_state().is_none()
+            && !self.storage.space.is_low()
+    }
+
+    /// As leader: appends a summary of the recent replies when it is due.
+    fn summarise_replies(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        self.replies.age(moment.now);
+        if self.replies.deadline().is_none() || !self.summarises_replies() {
+            return;
+        }
+        let has_proposal =
+            self.requests.proposals.is_waiting() || !self.requests.forwarded.is_empty();
+        if let Some(summary) = self.replies.take_summary(moment.now, has_proposal) {
+            self.propose_own(moment, EntryKind::Noop, &[summary.encode()], actions);
+        }
+    }
+
+    /// Checks the summaries in the batch that has just been applied.
+    pub(super) fn check_replies(&mut self) {
+        for summary in std::mem::take(&mut self.replies.to_check) {
+            if let Some(doubt) = self.replies.check(summary)
+                && self.has_agreed_versions()
+            {
+                self.comparer.doubt(doubt, summary.last);
+            }
         }
     }
 }

@@ -312,7 +312,9 @@ fn may_forward(peer: NodeId, kind: EntryKind, payload: &Bytes) -> bool {
     match kind {
         EntryKind::Noop => ComparisonEntry::decode(payload).is_some_and(|entry| match entry {
             ComparisonEntry::Begin { .. } => true,
-            ComparisonEntry::Digest { member, .. } => member == peer,
+            ComparisonEntry::Digest { member, .. } | ComparisonEntry::Choice { member, .. } => {
+                member == peer
+            }
         }),
         EntryKind::Membership
         | EntryKind::Founders

@@ -70,7 +70,7 @@ impl Node {
     pub(super) fn report_refusal(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.raft.role() == Role::Leader
             && self.is_out_of_space(now)
-            && self.storage.space.is_report_due(now)
+            && self.storage.space.is_report_due(now, self.raft.term())
         {
             for &peer in self.peers.reached().keys() {
                 self.peers.send(peer, &PeerFrame::DiskFull, actions);
@@ -92,7 +92,8 @@ impl Node {
         entries: &mut Vec<Entry>,
         actions: &mut Vec<Action>,
     ) {
-        let Message::Append { prev_log, runs, memberships, leader_commit, .. } = message else {
+        let Message::Append { term, prev_log, runs, memberships, leader_commit, .. } = message
+        else {
             return;
         };
         let first_missing = self.raft.log_terms().first_missing(runs);
@@ -100,7 +101,7 @@ impl Node {
             first_missing.map_or(entries.len(), |first| (first.0 - prev_log.index.0 - 1) as usize);
         let fitting = held + self.storage.space.fitting(&entries[held..]);
         if self.storage.space.is_low()
-            && (self.storage.space.is_report_due(now) || fitting < entries.len())
+            && (self.storage.space.is_report_due(now, *term) || fitting < entries.len())
         {
             self.peers.send(from, &PeerFrame::DiskFull, actions);
         }

@@ -1,7 +1,8 @@
 //! The lifecycle of a node, from its start to its end.
 
 use crate::node::joining::Joining;
-use driftless_raft::Time;
+use crate::port::RequestToken;
+use driftless_raft::{Index, Time};
 
 /// The phase of a node, and what it will do later.
 #[derive(Debug, Default)]
@@ -16,6 +17,10 @@ pub(super) struct Lifecycle {
     pub(super) joins_as_witness: bool,
     /// Set while this member adds itself to the cluster.
     pub(super) joining: Option<Joining>,
+    /// Set once a graceful stop has begun: the requests that wait for the last snapshot.
+    pub(super) stop_requests: Option<Vec<RequestToken>>,
+    /// The end of the last batch with a command or a tick.
+    pub(super) last_change: Option<Index>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,6 +48,10 @@ impl Lifecycle {
 
     pub(super) fn has_started(&self) -> bool {
         self.phase != Phase::New
+    }
+
+    pub(super) fn is_stopping(&self) -> bool {
+        self.stop_requests.is_some()
     }
 
     pub(super) fn has_stopped(&self) -> bool {

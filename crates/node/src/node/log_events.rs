@@ -74,6 +74,8 @@ impl Node {
             Some(ReadPurpose::Apply { first }) => {
                 self.on_read_to_apply(moment, first, read, actions);
             }
+            // The replay meets the same failure.
+            Some(ReadPurpose::Search) => self.on_read_to_search(&read.unwrap_or_default(), actions),
             None => {}
         }
     }

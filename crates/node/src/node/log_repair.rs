@@ -235,6 +235,7 @@ impl Node {
 
     /// The state machine has loaded a snapshot, so a lost one is replaced.
     pub(super) fn on_snapshot_replaced(&mut self, actions: &mut Vec<Action>) {
+        self.replies.restart(self.applier.applied().index);
         let has_differed = self.comparer.state_replaced(self.differs(self.raft.id()));
         if self.storage.repair.snapshot_loaded() && !has_differed {
             self.end_repair(actions);

@@ -15,6 +15,11 @@ impl Node {
         self.timekeeper.observe(machine.time_since(), machine.next_timer());
         self.applier.ticks.allows_later = machine.takes_later_ticks();
         self.snapshots.set_state_bytes(machine.snapshot_bytes());
+        self.replies.of_batch.clear();
+        if self.comparer.is_enabled() {
+            machine.reply_digests(&mut self.replies.of_batch);
+            self.comparer.has_reply_digests |= !self.replies.of_batch.is_empty();
+        }
         match machine.initial_command() {
             None => self.requests.proposals.end_initial(),
             Some(_) if self.lifecycle.has_started() => {}

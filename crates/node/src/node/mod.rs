@@ -2,6 +2,7 @@
 
 mod apply;
 pub(crate) mod bootstrap;
+mod choices;
 mod clients;
 pub(crate) mod comparison;
 mod effects;
@@ -19,18 +20,23 @@ mod log_repair;
 pub(crate) mod machine_port;
 pub(crate) mod member_changes;
 mod proposing;
+mod replay_check;
 pub(crate) mod shared;
 mod sharing;
 pub(crate) mod snapshot_turns;
 mod snapshots;
 mod start;
 pub(crate) mod steps;
+mod stopping;
 mod waits;
 
 use crate::apply::Applier;
 use crate::comparison::Comparer;
+use crate::comparison::replay_check::ReplayCheck;
+use crate::comparison::replies::RecentReplies;
 use crate::membership::Changes;
 use crate::membership::slow_apply::SlowApply;
+use crate::node::choices::Choices;
 use crate::node::elections::Elections;
 use crate::node::leadership::Leadership;
 use crate::node::lifecycle::Lifecycle;
@@ -68,6 +74,10 @@ pub struct Node {
     snapshots: Snapshots,
     turns: Turns,
     comparer: Comparer,
+    /// Set until the replay after the start has been judged.
+    replay_check: Option<Box<ReplayCheck>>,
+    replies: RecentReplies,
+    choices: Choices,
     timekeeper: Timekeeper,
     elections: Elections,
     leadership: Leadership,
@@ -156,6 +166,7 @@ impl Node {
         self.report_refusal(moment.now, actions);
 
         self.flush_requests(moment, actions);
+        self.advance_stop(actions);
         self.take_snapshot_turns(moment.now, actions);
 
         // The timers come last, because they depend on what still waits.
@@ -180,7 +191,7 @@ impl Node {
     /// Whether a client or the operator waits for an answer, or this member for its session.
     fn has_pending_requests(&self) -> bool {
         let lacks_session = self.requests.proposals.session().is_none() && !self.is_witness();
-        lacks_session || !self.requests.is_idle() || !self.changes.is_idle()
+        lacks_session || self.has_requests()
     }
 
     /// Whether the node has work of its own that may have to be repeated.
@@ -399,6 +410,8 @@ impl Node {
             actions.extend(self.changes.removed(self.raft.id()).into_iter().map(answer));
         }
         self.requests.stop(actions);
+        self.choices.refuse(RequestError::Stopped, actions);
+        self.answer_stop_requests(&Answer::Refused(RequestError::Stopped), actions);
         refuse_all(self.changes.stop(RequestError::Stopped), actions);
     }
 }

@@ -172,7 +172,7 @@ impl Node {
 
     /// Whether requests wait for their answers.
     pub fn has_requests(&self) -> bool {
-        !self.requests.is_idle() || !self.changes.is_idle()
+        !self.requests.is_idle() || !self.changes.is_idle() || !self.choices.is_empty()
     }
 
     /// Whether this member knows a leader, and has applied the log up to its own start.
@@ -206,6 +206,7 @@ impl Node {
             && self.applier.applied().index >= through
             && !self.snapshots.is_paused()
             && !self.slow_apply.is_slow(moment.now)
+            && !self.has_unproven_replay()
             && !self.storage.repair.lacks_snapshot()
             && !self.is_witness();
         if can_save {

@@ -16,6 +16,7 @@ impl Node {
     pub(super) fn may_save_snapshot(&self) -> bool {
         let is_low = self.storage.space.is_low();
         self.snapshots.due(&self.options, is_low)
+            && !self.has_unproven_replay()
             && (self.turns.is_granted()
                 || !self.takes_turns()
                 || !self.snapshots.can_wait(&self.options, is_low))
@@ -36,6 +37,7 @@ impl Node {
         } else if self.takes_turns()
             && self.snapshots.due(&self.options, false)
             && !self.storage.repair.lacks_snapshot()
+            && !self.has_unproven_replay()
         {
             SnapshotClaim::Waiting(
                 self.snapshots.newest().map_or(Index(0), |newest| newest.last.index),

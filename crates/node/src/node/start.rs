@@ -4,9 +4,11 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::{Applier, sidecar};
 use crate::comparison::Comparer;
+use crate::comparison::replies::RecentReplies;
 use crate::membership::Changes;
 use crate::membership::slow_apply::SlowApply;
 use crate::node::Node;
+use crate::node::choices::Choices;
 use crate::node::elections::Elections;
 use crate::node::leadership::Leadership;
 use crate::node::lifecycle::Lifecycle;
@@ -95,6 +97,9 @@ impl Node {
             snapshots,
             turns: Turns::new(&options.raft),
             comparer: Comparer::default(),
+            replay_check: None,
+            replies: RecentReplies::default(),
+            choices: Choices::default(),
             timekeeper: Timekeeper::default(),
             elections: Elections::default(),
             leadership: Leadership::default(),
@@ -103,6 +108,7 @@ impl Node {
             options,
             raft,
         };
+        node.replies.restart(applied.index);
         if node.options.is_cluster_closed {
             node.close_cluster();
         }

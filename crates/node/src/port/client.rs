@@ -67,6 +67,18 @@ pub enum ClientRequest {
         /// The learners.
         learners: Vec<NodeId>,
     },
+    /// Make the state of this member that of the cluster, if the states differ and no majority agrees.
+    ChooseState {
+        /// Identifies the request in the answer.
+        token: RequestToken,
+        /// The request is answered by this time at the latest.
+        deadline: Time,
+    },
+    /// Serve no more clients, and save the state. The member can stop when this is answered.
+    PrepareStop {
+        /// Identifies the request in the answer.
+        token: RequestToken,
+    },
 }
 
 impl ClientRequest {
@@ -78,7 +90,9 @@ impl ClientRequest {
             | Self::Change { token, .. }
             | Self::AskLeader { token, .. }
             | Self::Transfer { token, .. }
-            | Self::PromoteWhenReady { token, .. } => *token,
+            | Self::PromoteWhenReady { token, .. }
+            | Self::ChooseState { token, .. }
+            | Self::PrepareStop { token } => *token,
         }
     }
 }
@@ -189,6 +203,28 @@ pub enum RequestError {
          until it has recovered"
     )]
     Corrupt,
+    /// The states of the members differ, and no majority agrees. Nothing was done.
+    #[error(
+        "the states of the members differ, and no majority agrees: start all voters, or run \
+         `choose-state` on the member whose state shall win"
+    )]
+    Undecided,
+    /// The replay of the log has given another state than the log records. Nothing was done.
+    #[error(
+        "this program replays the log to another state than the members had: run the previous \
+         program, and increase `VERSION` when `apply` changes; to accept the replayed state, run \
+         `driftless app choose-state`"
+    )]
+    ReplayMismatch,
+    /// No state was chosen, because the members agree, or a majority of them does.
+    #[error("there is nothing to choose: the members agree on their state, or a majority does")]
+    NothingToChoose,
+    /// No state was chosen, because the members have not compared their states in time.
+    #[error(
+        "no state was chosen, because the members have not compared their states: check \
+         that a majority runs, and that all members run the same version"
+    )]
+    DigestsMissing,
     /// The state machine is typed, and takes no bytes. Nothing was done.
     #[error("a typed state machine takes no bytes: use `call` instead of `propose`")]
     NotTyped,

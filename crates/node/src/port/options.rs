@@ -1,11 +1,13 @@
 //! The options of a member, and their defaults.
 
+use bytes::Bytes;
 use driftless_raft::NodeId;
 use std::collections::BTreeMap;
 
 /// The options of a member. Begin with [`NodeOptions::new`], and assign the fields that you want to change.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct NodeOptions {
     /// The settings of the Raft algorithm.
     pub raft: driftless_raft::Config,
@@ -47,6 +49,11 @@ pub struct NodeOptions {
     pub unassigned_addresses: Vec<String>,
     /// Refuse processes that add themselves as members, for an application that checks the permission to add members.
     pub is_cluster_closed: bool,
+    /// Compare the state that a start gets from the log with the digests that the log records. The start then takes as
+    /// much longer as one digest needs.
+    pub checks_replay: bool,
+    /// Whether a command belongs to a change of the members. Only these are accepted while no majority agrees on a state.
+    pub is_about_members: fn(&Bytes) -> bool,
 }
 
 impl NodeOptions {
@@ -68,6 +75,8 @@ impl NodeOptions {
             compare_every_us: 300_000_000,
             unassigned_addresses: Vec::new(),
             is_cluster_closed: false,
+            checks_replay: true,
+            is_about_members: |_| false,
         }
     }
 }

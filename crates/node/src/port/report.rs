@@ -1,6 +1,7 @@
 //! A node's reports to operators, and its status.
 
 use super::LinkId;
+use super::client::RequestError;
 use driftless_codec::frame::{FrameError, HelloRefusal};
 use driftless_codec::{Version, Versions};
 use driftless_raft::{GroupId, Index, Membership, NodeId, Position, Role, Term};
@@ -170,6 +171,15 @@ pub enum Report {
     },
     /// The states of voters differ, and no majority of them agrees.
     StatesUndecided {
+        /// The entry at which the states were compared.
+        at: Index,
+    },
+    /// No majority agrees on a state, although every connected voter has answered. This member refuses requests.
+    ChoiceNeeded,
+    /// The state of this member is in doubt, and has come from a snapshot.
+    DiffersAfterRestore,
+    /// The replay of the log has given another state than the log records. This member refuses requests.
+    ReplayMismatch {
         /// The entry at which the states were compared.
         at: Index,
     },
@@ -427,6 +437,20 @@ impl fmt::Display for Report {
                 f,
                 "the differing state cannot be kept in a file ({why}), so it is not replaced yet: \
                  free space on the disk"
+            ),
+            Self::ChoiceNeeded => write!(
+                f,
+                "this member refuses commands and reads, because {}",
+                RequestError::Undecided
+            ),
+            Self::DiffersAfterRestore => f.write_str(
+                "this member has loaded a snapshot, and now differs from others: check that \
+                 `App::after_restore` rebuilds every field that is not serialized",
+            ),
+            Self::ReplayMismatch { at } => write!(
+                f,
+                "this member refuses commands and reads, unless a majority has a better state: at entry {at}, {}",
+                RequestError::ReplayMismatch
             ),
             Self::DigestFailed(why) => write!(f, "the state cannot be compared: {why}"),
         }

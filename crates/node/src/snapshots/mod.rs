@@ -331,6 +331,11 @@ impl Snapshots {
         self.entries_since = self.entries_since.max(options.snapshot_every_entries);
     }
 
+    /// Whether the last attempt to save a snapshot has failed, and the next one must wait.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failures > 0 && self.retry_at.is_some()
+    }
+
     /// The newest snapshot is damaged or missing. Returns whether this is new.
     pub(crate) fn lose_newest(&mut self) -> bool {
         !std::mem::replace(&mut self.newest_is_lost, true)

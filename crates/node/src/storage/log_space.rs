@@ -16,7 +16,7 @@ use crate::port::LogJob;
 use bytes::Bytes;
 use driftless_codec::{Entry, EntryKind};
 use driftless_log::{Record, Room};
-use driftless_raft::{Index, Membership, NodeId, Ticket, Time};
+use driftless_raft::{Index, Membership, NodeId, Term, Ticket, Time};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The maximum size of a record on disk, without its entries.
@@ -74,8 +74,8 @@ pub(crate) struct LogSpace {
     full_peers: BTreeMap<NodeId, Time>,
     /// The first entry that was discarded from the last append, and when.
     dropped: Option<(Index, Time)>,
-    /// When this member last reported a full disk.
-    reported_at: Option<Time>,
+    /// When this member last reported a full disk, and in which term.
+    reported_at: Option<(Time, Term)>,
 }
 
 /// The size of the entries that may be handed to the log now, in one record.
@@ -182,11 +182,12 @@ impl LogSpace {
         self.is_claim_pending || !self.in_flight.is_empty()
     }
 
-    /// Whether a report of a full disk is due. If so, it counts as sent now.
-    pub(crate) fn is_report_due(&mut self, now: Time) -> bool {
-        let is_due = self.reported_at.is_none_or(|at| now.since(at) >= REPORT_EVERY_US);
+    /// Whether a report of a full disk is due. If so, it counts as sent now. The leader of a new term gets one at once.
+    pub(crate) fn is_report_due(&mut self, now: Time, term: Term) -> bool {
+        let is_recent = |(at, then): (Time, Term)| then == term && now.since(at) < REPORT_EVERY_US;
+        let is_due = !self.reported_at.is_some_and(is_recent);
         if is_due {
-            self.reported_at = Some(now);
+            self.reported_at = Some((now, term));
         }
         is_due
     }

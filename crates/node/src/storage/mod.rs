@@ -30,6 +30,8 @@ pub(crate) enum ReadPurpose {
     Repair { to: NodeId },
     /// To apply them.
     Apply { first: Index },
+    /// To find the comparison that judges the replay.
+    Search,
 }
 
 /// The node's view of its log.
@@ -110,7 +112,7 @@ impl Storage {
     pub(crate) fn receiver_of(&self, id: u64) -> Option<NodeId> {
         match self.reads.get(&id)? {
             ReadPurpose::Send(Permission { to, .. }) | ReadPurpose::Repair { to } => Some(*to),
-            ReadPurpose::Apply { .. } => None,
+            ReadPurpose::Apply { .. } | ReadPurpose::Search => None,
         }
     }
 

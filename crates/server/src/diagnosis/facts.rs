@@ -145,6 +145,7 @@ impl<B: Backend> Diagnosis<B> {
             is_compacted: false,
             differing: comparison.differing.into_iter().map(hex).chain(absent).collect(),
             is_undecided: comparison.is_undecided,
+            needs_choice: comparison.needs_choice,
         }
     }
 }

@@ -9,7 +9,7 @@ use driftless::{
     Builder, ClusterId, NodeId, NodeOptions, Running, StartError, StartMode, Tls, Zone,
 };
 use driftless_data_dir::data_dir::DataDir;
-use driftless_kv::Store;
+use driftless_kv::{Command, Store};
 use std::time::Duration;
 
 const COMMAND_OVERHEAD_BYTES: usize = 512 << 10;
@@ -35,6 +35,11 @@ pub(super) fn start_node(
     options.witness = is_witness;
     options.unassigned_addresses = unassigned;
     options.is_cluster_closed = true;
+    // The store keeps the effects of its old versions, and a digest would delay each start of a large one.
+    options.checks_replay = false;
+    options.is_about_members = |command| {
+        matches!(Command::decode(command), Ok(Command::Declare { .. } | Command::Publish(_)))
+    };
     let mut builder =
         Builder::new(node_id, ClusterId(identity.cluster_id), data_dir.files(), store);
     builder = peer_pages.serve_on(builder.tls(peer_tls.clone()).options(options));

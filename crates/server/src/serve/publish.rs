@@ -21,7 +21,7 @@ pub(super) async fn publish<B: Backend>(backend: B, mut attributes: MemberAttrib
     let mut is_ready = false;
     loop {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
-        let barrier = backend.read_barrier(deadline).await;
+        let barrier = backend.barrier_for_operator(deadline).await;
         if barrier == Err(RequestError::Witness) {
             return wait_for_witness_role(&backend).await;
         }

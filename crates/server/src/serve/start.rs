@@ -35,7 +35,7 @@ const PREPARATION_TIMEOUT: Duration = Duration::from_secs(3);
 /// `compares`, also until a majority has confirmed its state.
 pub(super) async fn wait_for_state<B: Backend>(backend: &B, compares: bool) {
     loop {
-        match backend.read_barrier(Instant::now() + REQUEST_TIMEOUT).await {
+        match backend.barrier_for_operator(Instant::now() + REQUEST_TIMEOUT).await {
             Ok(()) => break,
             Err(RequestError::Witness) if backend.status().is_witness => return,
             // The node has stopped and will never have the state.

@@ -117,6 +117,7 @@ impl<B: Backend> Services<B> {
             Unary::HashKv => framed(maintenance.hash_kv(decode(message)?, connection, call)).await,
             Unary::Downgrade => framed(maintenance.downgrade(decode(message)?, call)).await,
             Unary::Load => Ok(kept(&maintenance.heaviest_load())),
+            Unary::ChooseState => framed(maintenance.choose_state(decode(message)?, call)).await,
             Unary::Standby => framed(maintenance.standby(store, decode(message)?, call)).await,
             Unary::Lock => framed(self.locks(token).lock(decode(message)?, call)).await,
             Unary::Unlock => framed(self.locks(token).unlock(decode(message)?, call)).await,
@@ -282,11 +283,12 @@ impl<B: Backend> InnerCalls for ClientCalls<B> {
     }
 }
 
-/// The calls that a learner supports in etcd, our own `Load`, and health checks.
+/// The calls that a learner supports in etcd, our own `Load` and `ChooseState`, and health checks.
 fn serves_as_learner(method: Method, message: &Bytes) -> bool {
     match method {
         Method::Status
         | Method::Load
+        | Method::ChooseState
         | Method::Snapshot
         | Method::HealthCheck
         | Method::HealthWatch => true,

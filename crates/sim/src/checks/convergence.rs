@@ -1,6 +1,5 @@
 //! Decides whether the cluster has recovered from all faults.
 
-use crate::checks::final_state::{has_majority, states};
 use crate::cluster::member::SimMember;
 use crate::describe::describe_node;
 use crate::system::System;
@@ -45,24 +44,6 @@ pub(super) fn has_converged(system: &System<'_>) -> bool {
                     && !running.has_disk_work()
             })
         })
-}
-
-/// Whether the verdict of each member is true, and no member waits for its recovery.
-pub(super) fn has_settled_comparisons(system: &mut System<'_>) -> bool {
-    if system.cluster.comparison_interval_us.is_none() {
-        return true;
-    }
-    let states = states(system, system.cluster.main_group());
-    let has_majority = has_majority(&system.cluster, &states);
-    let is_equal = states.windows(2).all(|pair| pair[0].1 == pair[1].1);
-    states.iter().filter_map(|(id, _)| system.cluster.members[id].running.as_ref()).all(|running| {
-        let verdict = running.node().comparison();
-        if has_majority {
-            is_equal && verdict.differing.is_empty() && !verdict.is_undecided
-        } else {
-            verdict.is_undecided || !verdict.differing.is_empty()
-        }
-    })
 }
 
 /// The state of each member, for a failure report.

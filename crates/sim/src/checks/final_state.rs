@@ -1,6 +1,5 @@
 //! The checks of the final state: equal machines, intact directories and a linearizable history.
 
-use crate::cluster::Cluster;
 use crate::cluster::member::DiskDamage;
 use crate::describe::list;
 use crate::property::{Breach, Property, ensure};
@@ -75,7 +74,7 @@ fn same_state(system: &mut System<'_>, group: GroupId) -> Result<(), Breach> {
             return Err(Breach::new(Property::Machine, format!("member {id}: {why}")));
         }
     }
-    check_states(&system.cluster, &states)?;
+    check_states(&states)?;
     if let Some(&(_, state)) = states.first() {
         system.cluster.trace.digest.word(state);
         system.cluster.log(|| format!("all members end in state {state:016x}"));
@@ -83,18 +82,10 @@ fn same_state(system: &mut System<'_>, group: GroupId) -> Result<(), Breach> {
     Ok(())
 }
 
-/// Checks that the members end in the same state, if a majority agrees on a state.
-fn check_states(cluster: &Cluster<'_>, states: &[(NodeId, u64)]) -> Result<(), Breach> {
-    let is_equal = states.windows(2).all(|pair| pair[0].1 == pair[1].1);
-    if is_equal || cluster.comparison_interval_us.is_some() && !has_majority(cluster, states) {
+fn check_states(states: &[(NodeId, u64)]) -> Result<(), Breach> {
+    if states.windows(2).all(|pair| pair[0].1 == pair[1].1) {
         return Ok(());
     }
     let states = list(states.iter().map(|(id, state)| format!("member {id} has {state:x}")));
     Err(Breach::new(Property::SameState, format!("members end in different states: {states}")))
-}
-
-pub(super) fn has_majority(cluster: &Cluster<'_>, states: &[(NodeId, u64)]) -> bool {
-    let voters = || states.iter().filter(|(id, _)| cluster.committed.voters.contains(id));
-    let count = |state: u64| voters().filter(|(_, other)| *other == state).count();
-    voters().any(|(_, state)| 2 * count(*state) > voters().count())
 }

@@ -1,12 +1,14 @@
 //! The end of a run: waits until the cluster has recovered from all faults, then checks the
 //! final state. The checks after each step are in [`invariants`](crate::invariants).
 
+mod comparisons;
 mod convergence;
 pub(crate) mod final_state;
 pub(crate) mod hosted_groups;
 mod idle_groups;
 
-use crate::checks::convergence::{describe_members, has_converged, has_settled_comparisons};
+use crate::checks::comparisons::settle_comparisons;
+use crate::checks::convergence::{describe_members, has_converged};
 use crate::checks::hosted_groups::{check_new_groups, hosted_groups_converged};
 use crate::checks::idle_groups::IdleStage;
 use crate::cluster::Cluster;
@@ -157,9 +159,9 @@ impl FinalChecks {
 
 /// Whether all groups have recovered, and no request is open.
 fn converged(system: &mut System<'_>) -> Condition {
-    let agree = has_converged(system) && has_settled_comparisons(system);
+    let agree = settle_comparisons(system) && has_converged(system);
     Stall::Agreement
-        .unless(agree, || "their logs or leaders differ, or requests are open.".into())?;
+        .unless(agree, || "their logs, states or leaders differ, or requests are open.".into())?;
     hosted_groups_converged(&system.cluster, &system.operator)
 }
 

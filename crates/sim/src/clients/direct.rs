@@ -269,8 +269,6 @@ impl DirectClients {
             process.member,
             describe_answer(&answer)
         );
-        // A member that differs stays so if no majority agrees.
-        let is_corrupt = matches!(answer, Answer::Refused(RequestError::Corrupt));
         let answer_text = match &answer {
             Answer::Refused(error) => error.to_string(),
             _ => String::new(),
@@ -328,9 +326,7 @@ impl DirectClients {
             }
         };
         Stall::Client.unless(
-            pending.sender != Sender::Final
-                || matches!(outcome, ClientOutcome::Output(_))
-                || is_corrupt,
+            pending.sender != Sender::Final || matches!(outcome, ClientOutcome::Output(_)),
             || {
                 format!(
                     "member {} does not execute {}: {answer_text}",

@@ -7,6 +7,7 @@
 //! The cluster calls neither clients nor faults. A method that produces an event for a node returns
 //! it, and the [`System`](crate::system::System) delivers it.
 
+pub(crate) mod changed_programs;
 pub(crate) mod disk;
 mod durations;
 pub(crate) mod host;
@@ -24,6 +25,7 @@ pub(crate) mod start;
 mod step;
 
 use crate::allowance::{Allowance, UsedAllowances};
+use crate::cluster::changed_programs::ChangedPrograms;
 use crate::cluster::host::SimHost;
 use crate::cluster::lasting::LastingFaults;
 use crate::cluster::member::SimMember;
@@ -90,6 +92,7 @@ pub(crate) struct Cluster<'a> {
     pub(crate) comparison_interval_us: Option<u64>,
     /// Whether a fault has changed the state of a member.
     pub(crate) has_spoiled_state: bool,
+    pub(crate) changed_programs: ChangedPrograms,
     snapshots: SnapshotRecords,
     observing: Option<Observing<'a>>,
     schedule: Schedule,
@@ -155,6 +158,7 @@ impl<'a> Cluster<'a> {
             trace: Trace::default(),
             comparison_interval_us: None,
             has_spoiled_state: false,
+            changed_programs: ChangedPrograms::default(),
             snapshots: SnapshotRecords::default(),
             observing: None,
             schedule: Schedule::default(),

@@ -233,7 +233,9 @@ impl Cluster<'_> {
                     }
                     Report::NotCompared { .. }
                     | Report::StateDiffers { .. }
-                    | Report::StatesUndecided { .. } => true,
+                    | Report::StatesUndecided { .. }
+                    | Report::ChoiceNeeded
+                    | Report::ReplayMismatch { .. } => true,
                     _ => false,
                 };
                 ensure!(

@@ -1,10 +1,15 @@
 //! Faults in the state of a member, which the members must find by comparing their states.
 
 use crate::cluster::Cluster;
-use crate::engine::event::{FaultEvent, Phase};
+use crate::cluster::changed_programs::ChangedPrograms;
+use crate::engine::event::{FaultEnd, FaultEvent, Phase};
+use crate::engine::network::Replica;
 use crate::erased::AnyMachine;
 use crate::random::Random;
-use driftless_node::raft::NodeId;
+use crate::system::System;
+
+/// The time that a graceful stop may take.
+const STOP_US: u64 = 1_000_000;
 
 /// Changes a state machine behind its member's back.
 pub(crate) type Spoil<'a> = Box<dyn FnMut(&mut AnyMachine, u64) + 'a>;
@@ -20,7 +25,7 @@ pub(super) struct Divergence<'a> {
 impl<'a> Divergence<'a> {
     /// Lets the members compare their states, and schedules the first fault.
     pub(super) fn new(cluster: &mut Cluster<'_>, spoil: Spoil<'a>) -> Self {
-        cluster.comparison_interval_us = Some(8 * cluster.scenario.election_timeout_us);
+        cluster.comparison_interval_us.get_or_insert(8 * cluster.scenario.election_timeout_us);
         let random = Random::new(cluster.scenario.seed ^ 0x6469_7665_7267);
         let mut divergence = Self { spoil, random, planted: 0 };
         divergence.schedule(cluster);
@@ -33,21 +38,47 @@ impl<'a> Divergence<'a> {
         cluster.after(delay_us, FaultEvent::Diverge);
     }
 
-    /// Changes the state of a random member.
-    pub(super) fn diverge(&mut self, cluster: &mut Cluster<'_>) {
+    /// Changes the state of a random member. If programs change, it may stop that member gracefully instead.
+    pub(super) fn diverge(&mut self, System { cluster, operator, .. }: &mut System<'_>) {
         if cluster.phase != Phase::Faults {
             return;
         }
-        let has_data = |id: &NodeId| !cluster.witnesses.contains(id);
-        let ids: Vec<NodeId> = cluster.committed.iter().filter(has_data).collect();
-        if let Some(&id) = self.random.pick(&ids)
-            && let Some(replica) = cluster.replica_on(id, cluster.main_group())
-        {
-            self.planted += 1;
-            cluster.has_spoiled_state = true;
-            cluster.with_machine(replica, |machine| (self.spoil)(machine, self.planted));
-            cluster.log(|| format!("the state of member {id} is changed"));
+        let group = if cluster.has_hosts() {
+            operator.groups.pick(&mut self.random)
+        } else {
+            Some(cluster.main_group())
+        };
+        let replicas = group.map(|group| cluster.data_replicas(group)).unwrap_or_default();
+        if let Some(&replica) = self.random.pick(&replicas) {
+            if cluster.changed_programs.are_enabled && self.random.chance(1, 2) {
+                // A member that prepares its stop refuses requests, as a diverged one does.
+                cluster.has_spoiled_state = true;
+                operator.prepare_stop(cluster, replica);
+                cluster.after(STOP_US, FaultEnd::Restart(replica.process));
+            } else {
+                self.plant(cluster, replica, "state");
+            }
         }
         self.schedule(cluster);
+    }
+
+    /// Changes the replays of half of the members that have just restarted.
+    pub(super) fn change_programs(&mut self, cluster: &mut Cluster<'_>) {
+        if cluster.phase != Phase::Faults {
+            return;
+        }
+        for replica in ChangedPrograms::take_replaying(cluster) {
+            if self.random.chance(1, 2) {
+                self.plant(cluster, replica, "replay");
+                cluster.changed_programs.change(replica);
+            }
+        }
+    }
+
+    fn plant(&mut self, cluster: &mut Cluster<'_>, replica: Replica, what: &str) {
+        self.planted += 1;
+        cluster.has_spoiled_state = true;
+        cluster.with_machine(replica, |machine| (self.spoil)(machine, self.planted));
+        cluster.log_about(replica, |name| format!("the {what} of {name} is changed"));
     }
 }

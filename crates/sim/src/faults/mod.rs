@@ -44,9 +44,12 @@ impl<'a> Faults<'a> {
         self.divergence = Some(Divergence::new(cluster, spoil));
     }
 
-    /// Records the progress that the cluster has made in the last event.
-    pub(crate) fn after_event(&mut self, cluster: &Cluster<'_>) {
+    /// Records the progress that the cluster has made in the last event, and changes the replays that it has begun.
+    pub(crate) fn after_event(&mut self, cluster: &mut Cluster<'_>) {
         self.single_loss.record_progress(cluster);
+        if let Some(divergence) = &mut self.divergence {
+            divergence.change_programs(cluster);
+        }
     }
 
     pub(crate) fn on_event(
@@ -63,7 +66,7 @@ impl<'a> Faults<'a> {
             FaultEvent::EndFaults => end_all_faults(system)?,
             FaultEvent::Diverge => {
                 if let Some(divergence) = &mut self.divergence {
-                    divergence.diverge(&mut system.cluster);
+                    divergence.diverge(system);
                 }
             }
         }

@@ -201,6 +201,11 @@ fn check_all_data_members(cluster: &Cluster<'_>, membership: &Membership) -> Che
 }
 
 fn check_progress_without(cluster: &Cluster<'_>, lost: LostMember) -> Check {
+    if cluster.has_spoiled_state {
+        cluster.allow(Allowance::ChangedState);
+        return Ok(());
+    }
+
     let LostMember { member, was_leader, blocked_since, progress_at, .. } = lost;
     let logs = cluster.members.values().map(|other| {
         let kind = if cluster.witnesses.contains(&other.id) { "witness" } else { "data member" };

@@ -83,7 +83,10 @@ impl LaggingLearner {
             }
         }
 
-        let limit_us = if cluster.has_hosts() { MOVE_US } else { JOIN_US + LEARNER_LAG_US * 5 / 3 };
+        // The leader first waits two election timeouts for a write of the learner.
+        let decided_us =
+            JOIN_US + LEARNER_LAG_US * 5 / 3 + 2 * cluster.scenario.election_timeout_us;
+        let limit_us = if cluster.has_hosts() { MOVE_US } else { decided_us };
         Ok(lasted_us > limit_us || lasted_us > JOIN_US && self.learners.is_empty())
     }
 

@@ -80,6 +80,10 @@ enum OperatorAction {
     /// A membership change or a transfer in a hosted group. The host may undo it at once, so any answer is
     /// right.
     InHostedGroup,
+    /// The preparation of a graceful stop.
+    PrepareStop,
+    /// The choice of a state. The members may find a majority first, so any answer is right.
+    ChooseState,
     /// A request of the check of progress.
     Probe(Probe),
 }
@@ -91,6 +95,8 @@ impl OperatorAction {
             Self::Transfer { to } => format!("the transfer to member {to}"),
             Self::Metadata(_) => "a command for the metadata group".to_owned(),
             Self::InHostedGroup => "a change or a transfer in its group".to_owned(),
+            Self::PrepareStop => "the preparation of its stop".to_owned(),
+            Self::ChooseState => "the choice of its state".to_owned(),
             Self::Probe(_) => "a probe".to_owned(),
         }
     }

@@ -2,6 +2,7 @@
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
+use crate::cluster::changed_programs::check_saved;
 use crate::cluster::member::SimMember;
 use crate::describe::{describe_answer, describe_changes, list};
 use crate::engine::event::{FaultEnd, OperatorEvent, Phase, SimEvent};
@@ -264,6 +265,24 @@ impl Operator {
         );
     }
 
+    pub(crate) fn prepare_stop(&mut self, cluster: &mut Cluster<'_>, replica: Replica) {
+        let request = |token, _| ClientRequest::PrepareStop { token };
+        self.submit(cluster, replica, OperatorAction::PrepareStop, false, request);
+    }
+
+    /// Chooses the state of `replica`, unless a choice for its group is open.
+    pub(crate) fn choose_state(&mut self, cluster: &mut Cluster<'_>, replica: Replica) {
+        let is_open = |request: &OperatorRequest| {
+            matches!(request.action, OperatorAction::ChooseState)
+                && request.receiver.group == replica.group
+        };
+        if !self.requests.values().any(is_open) {
+            cluster.changed_programs.accept(replica);
+            let request = |token, deadline| ClientRequest::ChooseState { token, deadline };
+            self.submit(cluster, replica, OperatorAction::ChooseState, false, request);
+        }
+    }
+
     pub(super) fn submit(
         &mut self,
         cluster: &mut Cluster<'_>,
@@ -380,8 +399,14 @@ impl Operator {
             (OperatorAction::Metadata(command), Answer::Applied { reply, .. }) => {
                 self.groups.on_reply(cluster, command, reply)?;
             }
-            (OperatorAction::Metadata(_) | OperatorAction::Probe(_), Answer::Refused(_))
-            | (OperatorAction::InHostedGroup, _) => {}
+            (OperatorAction::PrepareStop, Answer::Changed) => check_saved(cluster, replica)?,
+            (
+                OperatorAction::Metadata(_)
+                | OperatorAction::Probe(_)
+                | OperatorAction::PrepareStop,
+                Answer::Refused(_),
+            )
+            | (OperatorAction::InHostedGroup | OperatorAction::ChooseState, _) => {}
             (&OperatorAction::Probe(probe), _) => {
                 self.served_probes.insert((replica, probe), request.sent_at);
             }

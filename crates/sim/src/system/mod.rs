@@ -9,6 +9,7 @@ mod single;
 
 use crate::clients::Clients;
 
+use crate::cluster::changed_programs::ChangedPrograms;
 use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{FaultEnd, Input, LinkEvent, ToProcess};
 use crate::engine::network::{Process, Replica};
@@ -190,6 +191,7 @@ impl System<'_> {
         }
         self.cluster.check_leases(replica, elected)?;
         check_transfer_target(&self.cluster, replica)?;
+        ChangedPrograms::observe(&mut self.cluster, replica);
         let is_under_load = elected && self.clients.pending_count() > 0;
         self.cluster.count_step(replica, elected, is_under_load);
         Ok(())
@@ -198,6 +200,7 @@ impl System<'_> {
     /// Executes an action that concerns the application of a running replica, and ignores other actions.
     fn notify(&mut self, replica: Replica, action: Action) -> Check {
         let cluster = &mut self.cluster;
+        ChangedPrograms::check_action(cluster, replica, &action)?;
         match action {
             Action::Answer { token, answer } => {
                 let is_dropped = cluster.scenario.sabotage == Some(Sabotage::SwallowAnswer)

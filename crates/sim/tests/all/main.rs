@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod allowances;
+mod changed_programs;
 mod distance;
 mod drawn;
 mod hosts;

@@ -68,5 +68,5 @@ fn all_differ() {
     for name in NAMES {
         cluster.process(name).expect("no majority agrees");
     }
-    cluster.expect(&Expected::degraded(Differs, "", 1));
+    cluster.expect(&Expected::unavailable(Differs, "", 0));
 }

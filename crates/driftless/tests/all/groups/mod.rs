@@ -1,6 +1,7 @@
 //! Hosts of many groups.
 
 mod backups;
+mod changed_programs;
 mod clients;
 mod deployment;
 mod disks;

@@ -183,10 +183,7 @@ async fn hosts_whose_members_have_diverged_are_not_healthy() {
     whole(&hosts[0]).await;
 
     counter(&hosts[0], 2).await.call(Command::Diverge).await.unwrap();
-    let names_group =
-        |problem: &String| problem.contains("has diverged from other hosts in group 2");
-    let health =
-        health_where(&hosts[0], |health| health.host_problems.iter().any(names_group)).await;
-    assert!(!health.is_whole());
+    let health = health_where(&hosts[0], |health| health.unavailable == [GroupId(2)]).await;
+    assert!(health.problems[&GroupId(2)].contains("the states differ"), "{health}");
     stop_all(hosts).await;
 }

@@ -2,6 +2,7 @@
 
 mod blocked_leader;
 mod bursts;
+pub(crate) mod changed_programs;
 mod clients;
 mod events;
 mod mistakes;

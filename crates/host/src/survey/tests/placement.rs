@@ -40,6 +40,7 @@ impl Cluster {
                 machines: vec![MachineRange { groups: 0..100, version: 1 }],
                 agreed: groups.clone().map(|group| (group, 1)).collect(),
                 problems: Vec::new(),
+                ..HostFacts::default()
             };
             let members = groups
                 .map(|group| good(group, &ids(on)))

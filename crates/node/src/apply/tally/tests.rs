@@ -83,3 +83,54 @@ fn the_removal_of_a_member_can_decide() {
     tally.change_members(&voters(2), &voters(1));
     assert_eq!(verdict(&tally), (vec![], false));
 }
+
+#[test]
+fn void_digests_make_no_majority_and_stop_no_possible_one() {
+    let [one, two, three] = [1, 2, 3].map(|id| void_digest(NodeId(id)));
+    for (size, digests, differing, is_undecided) in [
+        (3, &[one, 7, 7][..], &[1][..], false),
+        (3, &[one, 7, 0], &[], false),
+        (3, &[one, two, 7], &[], true),
+        (3, &[one, two, three], &[], true),
+        (2, &[one, 7], &[], true),
+        (1, &[one], &[], true),
+    ] {
+        let found = verdict(&tally(&voters(size), digests));
+        assert_eq!(found, (differing.to_vec(), is_undecided), "{digests:?}");
+    }
+}
+
+fn choose(tally: &mut Tally, members: &Membership, member: u64) {
+    let entry = ComparisonEntry::Choice { at: tally.at, member: NodeId(member) };
+    assert_eq!(ComparisonEntry::decode(&entry.encode()), Some(entry));
+    tally.apply(Index(99), entry, members);
+}
+
+#[test]
+fn the_first_choice_decides_unless_a_majority_agrees() {
+    for (size, digests, differing) in [
+        (3, &[7, 8, 9][..], &[2, 3][..]),
+        (4, &[7, 8, 7, 8], &[2, 4]),
+        (3, &[8, 7, 7], &[1]),
+        (3, &[0, 8, 9], &[3]),
+    ] {
+        let members = voters(size);
+        let mut tally = tally(&members, digests);
+        choose(&mut tally, &members, 1);
+        choose(&mut tally, &members, 2);
+        assert_eq!(verdict(&tally), (differing.to_vec(), false), "{digests:?}");
+    }
+}
+
+#[test]
+fn a_late_digest_does_not_reverse_a_choice() {
+    let members = voters(3);
+    let mut tally = tally(&members, &[7, 8]);
+    choose(&mut tally, &members, 1);
+    tally.apply(
+        Index(100),
+        ComparisonEntry::Digest { at: AT, member: NodeId(3), digest: 8 },
+        &members,
+    );
+    assert_eq!(verdict(&tally), (vec![2], true));
+}

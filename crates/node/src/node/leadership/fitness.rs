@@ -10,7 +10,7 @@ impl Node {
     pub(in crate::node) fn why_unfit(&self, now: Time) -> Option<Unfit> {
         if self.lacks_data() {
             Some(Unfit::DiskDamaged)
-        } else if self.is_corrupt() {
+        } else if self.is_corrupt() || self.comparer.verdict().replay_mismatch.is_some() {
             Some(Unfit::StateDiffers)
         } else if self.storage.space.is_low() {
             Some(Unfit::DiskFull)

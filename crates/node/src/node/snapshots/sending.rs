@@ -43,6 +43,7 @@ impl Node {
         !self.is_witness()
             && !self.storage.space.is_low()
             && !self.snapshots.is_paused()
+            && !self.has_unproven_replay()
             && self.applier.applied().index >= index
     }
 

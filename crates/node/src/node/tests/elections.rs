@@ -162,3 +162,20 @@ fn an_idle_leader_hands_over_only_to_a_member_with_free_space() {
         assert_eq!(cluster.answer(leader, token), Some(&answer));
     }
 }
+
+#[test]
+fn a_new_leader_learns_of_a_full_disk_at_once() {
+    let mut cluster = elected(3, options);
+    let (first, second, full) = (cluster.leader(), cluster.followers()[0], cluster.followers()[1]);
+    super::disk::set_room(&mut cluster, [full], Room { claimed_bytes: 1 << 20, low_space: true });
+    let knows = |cluster: &super::cluster::Cluster, id| {
+        let node = cluster.members[&id].node.as_ref().expect("it runs");
+        node.full_disks(Time(cluster.now)).members.contains(&NodeId(full))
+    };
+    cluster.run_until(|cluster| knows(cluster, first));
+
+    transfer(&mut cluster, first);
+    cluster.settle();
+    assert_eq!(cluster.leader(), second);
+    assert!(knows(&cluster, second));
+}

@@ -299,7 +299,8 @@ impl<B: Backend> Auth<B> {
         connection: ConnectionId,
         call: Call,
     ) -> Result<pb::AuthenticateResponse, Status> {
-        let (mut table, _) = self.latest_users(call).await?;
+        self.member.barrier_for_operator(call).await?;
+        let mut table = self.member.backend().reader().auth();
         loop {
             if !table.is_enabled() {
                 return Err(Status::AUTH_NOT_ENABLED);

@@ -38,6 +38,7 @@ pub(crate) fn is_checked_again(method: Method, requirement: Requirement) -> bool
                 | Method::MemberUpdate
                 | Method::MemberPromote
                 | Method::MoveLeader
+                | Method::ChooseState
                 | Method::Standby
                 | Method::AuthEnable
                 | Method::AuthDisable
@@ -93,6 +94,7 @@ pub(crate) fn requirement(method: Method, message: &Bytes) -> Requirement {
         | Method::Compact
         // Key prefixes are part of the answer.
         | Method::Load
+        | Method::ChooseState
         | Method::Standby
         | Method::Downgrade => Requirement::Root,
         // Users may read their own roles, and the permissions of these.

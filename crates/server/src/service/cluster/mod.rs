@@ -41,7 +41,7 @@ impl<B: Backend> Cluster<B> {
         call: Call,
     ) -> Result<pb::MemberListResponse, Status> {
         if request.linearizable {
-            self.member.read_barrier(call).await?;
+            self.member.barrier_for_operator(call).await?;
         }
         Ok(pb::MemberListResponse {
             header: Some(self.member.header(0)),
@@ -88,9 +88,7 @@ impl<B: Backend> Cluster<B> {
             }));
         }
         for attributes in &attributes {
-            let attributes =
-                self.member.backend().propose(attributes.encode(), call.deadline).await;
-            attributes.map_err(|error| call.refusal(error))?;
+            self.record(attributes, call.deadline).await.map_err(|error| call.refusal(error))?;
         }
         let addresses = BTreeMap::from([(NodeId(id), urls.join(","))]);
         let change = match kind {
@@ -145,7 +143,7 @@ impl<B: Backend> Cluster<B> {
     ) -> Result<pb::MemberUpdateResponse, Status> {
         let id = request.id;
         let urls = peer_urls(&request.peer_urls)?;
-        self.member.read_barrier(call).await?;
+        self.member.barrier_for_operator(call).await?;
         check_root(store)?;
         let current = self.member.members();
         if !current.iter().any(|member| member.id == id) {
@@ -228,7 +226,7 @@ impl<B: Backend> Cluster<B> {
         call: Call,
         may: impl Fn(&ReconfigCheck) -> Result<(), Status>,
     ) -> Result<Vec<pb::Member>, Status> {
-        let barrier = self.member.read_barrier(call).await;
+        let barrier = self.member.barrier_for_operator(call).await;
         let current = self.member.members();
         if self.member.limits().strict_reconfig_check {
             let own = self.member.identity().member_id;
@@ -267,8 +265,15 @@ impl<B: Backend> Cluster<B> {
         intent: MemberIntent,
         deadline: Instant,
     ) -> Result<(), RequestError> {
-        let command = Command::Declare { id, intent }.encode();
-        self.member.backend().propose(command, deadline).await.map(drop)
+        self.record(&Command::Declare { id, intent }, deadline).await
+    }
+
+    /// Applies a command about a member. While the stores differ, its reply is withheld.
+    async fn record(&self, command: &Command, deadline: Instant) -> Result<(), RequestError> {
+        match self.member.backend().propose(command.encode(), deadline).await {
+            Ok(_) | Err(RequestError::ReplyLost) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     /// Background work: promotes future voters, removes former members' attributes, updates the own role.
@@ -303,7 +308,9 @@ impl<B: Backend> Cluster<B> {
             member.kind == MemberKind::Learner && !declared.contains(&id.0)
         };
         let Members { members, removed, .. } = backend.members();
-        if members.iter().any(is_undeclared) && backend.read_barrier(deadline).await.is_err() {
+        if members.iter().any(is_undeclared)
+            && backend.barrier_for_operator(deadline).await.is_err()
+        {
             return;
         }
         let declared = backend.reader().declared_learners();

@@ -52,6 +52,10 @@ const UPGRADE_COMPLETE: Status = Status::new(
     "etcdserver: invalid downgrade target version: the members have agreed on the newest versions \
      of the protocol and the store (see `driftless status`), which only releases with these versions can read",
 );
+const OTHER_MEMBER: Status = Status::new(
+    Code::FailedPrecondition,
+    "driftless: another member answers at the client URL of the chosen one",
+);
 const UNKNOWN_ACTION: Status = Status::new(Code::Unknown, "etcdserver: unknown method");
 
 /// The calls for operators.
@@ -202,6 +206,20 @@ impl<B: Backend> Maintenance<B> {
             hashes.pop_first();
         }
         hash
+    }
+
+    /// Makes the store of this member that of the cluster, if no majority agrees on one.
+    pub(crate) async fn choose_state(
+        &self,
+        request: pb::ChooseStateRequest,
+        call: Call,
+    ) -> Result<pb::ChooseStateResponse, Status> {
+        if request.member_id != self.member.identity().member_id {
+            return Err(OTHER_MEMBER);
+        }
+        self.member.backend().choose_state(call.deadline).await?;
+        log::warn!("an operator has chosen the data of this member");
+        Ok(pb::ChooseStateResponse { header: Some(self.member.header(0)) })
     }
 
     /// The heaviest clients and key prefixes of this member in the last minute.

@@ -103,7 +103,7 @@ impl<B: Backend> LocalMember<B> {
 
     /// Waits until the store contains all acknowledged writes, for a copy of it.
     pub(crate) async fn wait_until_complete(&self, call: Call) -> Result<(), Status> {
-        match self.backend().read_barrier(before_deadline(call)).await {
+        match self.backend().barrier_for_operator(before_deadline(call)).await {
             Err(RequestError::NoLeader | RequestError::TimedOut) => Err(self.not_current()),
             result => Ok(result?),
         }

@@ -60,6 +60,14 @@ impl<B: Backend> LocalMember<B> {
         })
     }
 
+    /// See [`Backend::barrier_for_operator`].
+    pub(crate) async fn barrier_for_operator(&self, call: Call) -> Result<(), Status> {
+        self.backend()
+            .barrier_for_operator(call.deadline)
+            .await
+            .map_err(|error| call.refusal(error))
+    }
+
     /// Another member may have confirmed a change that allows the call, such as a new user. Without a
     /// majority, the call is decided by what this member knows.
     pub(crate) async fn catch_up(&self, call: Call) {

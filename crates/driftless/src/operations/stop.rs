@@ -1,0 +1,56 @@
+//! The graceful stop of a member or a host: without an election, and without a replay at the next start.
+
+use crate::handle::Handle;
+use crate::typed::background::until;
+use driftless_node::machine::StateMachine;
+use driftless_node::{ClientRequest, RequestError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A stop that abandons a snapshot waits at least this long for its files and ports.
+const RELEASE_TIME_MIN: Duration = Duration::from_millis(500);
+
+impl<M: StateMachine> Handle<M> {
+    /// Hands over any leadership, saves the state, and then [stops](Self::stop) the member. So the others need no election
+    /// timeout, and the next program continues from this state, whatever its `apply` would make of the log.
+    ///
+    /// The handover may take half of `limit`. If the state is not saved within `limit`, the member stops anyway, and its
+    /// next start replays the log. The call then does not wait for a state that is still being encoded, but
+    /// [`ended`](Self::ended) does.
+    pub async fn stop_gracefully(self, limit: Duration) {
+        let times = StopTimes::of(self.with_timeout(limit).deadline());
+        until(times.handed_over, self.hand_over(times.handed_over)).await;
+        let saved = until(times.saved, self.prepare_stop()).await;
+        times.finish(saved.is_some(), self.stop()).await;
+    }
+
+    /// Ends the service of this member, and waits until its state is saved.
+    pub(crate) async fn prepare_stop(&self) -> Result<(), RequestError> {
+        self.request(0, |token| ClientRequest::PrepareStop { token }).await.map(drop)
+    }
+}
+
+/// When each step of a graceful stop ends at the latest.
+pub(crate) struct StopTimes {
+    pub(crate) handed_over: Instant,
+    pub(crate) saved: Instant,
+    stopped: Instant,
+}
+
+impl StopTimes {
+    pub(crate) fn of(deadline: Instant) -> Self {
+        let limit = deadline.saturating_duration_since(Instant::now());
+        Self { handed_over: deadline - limit / 2, saved: deadline - limit / 10, stopped: deadline }
+    }
+
+    /// Runs the last step. `is_in_time` says whether the saving has ended.
+    pub(crate) async fn finish(self, is_in_time: bool, stop: impl Future<Output = ()>) {
+        if is_in_time {
+            return stop.await;
+        }
+        log::warn!(
+            "the state is not saved within the time for the stop, so the next start replays the log"
+        );
+        until(self.stopped.max(Instant::now() + RELEASE_TIME_MIN), stop).await;
+    }
+}
