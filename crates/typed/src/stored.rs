@@ -23,7 +23,7 @@ pub(crate) fn decode<A: App, T: DeserializeOwned>(
     let unknown_fields = match writer.cmp(&A::VERSION) {
         Ordering::Less => UnknownFields::SkipOnly(A::DROPPED_FIELDS),
         // The new fields of a state have no effect before the members agree on their version.
-        Ordering::Greater if what != Stored::Command => UnknownFields::Skip,
+        Ordering::Greater if what != Stored::Command => UnknownFields::SkipNew,
         Ordering::Equal | Ordering::Greater => UnknownFields::Refuse,
     };
     decode_stored(bytes, unknown_fields).map_err(|error| explain(what, &error, writer, A::VERSION))

@@ -26,6 +26,8 @@ pub(super) enum Mode {
     Tolerant,
     /// Like `Tolerant`, but skips only these fields, each of which has the form `Type.field`.
     Dropping(Names),
+    /// Like `Tolerant`, but refuses a struct in which a field seems to have a new name.
+    Newer,
     /// Refuses what programs could read differently: unknown fields, structs as arrays, and variants by
     /// their number.
     Strict,
@@ -37,7 +39,7 @@ impl Mode {
     /// Whether a struct may be an array, and a variant a number.
     #[inline]
     fn accepts_positions(self) -> bool {
-        matches!(self, Self::Tolerant | Self::Dropping(_))
+        matches!(self, Self::Tolerant | Self::Dropping(_) | Self::Newer)
     }
 }
 
@@ -103,6 +105,27 @@ impl<'de> Decoder<'de> {
         })
     }
 
+    /// Visits the fields of a struct that a newer program has written. If one of `fields` is missing, and an unknown one
+    /// has data, the default value would replace that data.
+    fn visit_newer_struct<V: Visitor<'de>>(
+        &mut self,
+        length: u32,
+        name: &'static str,
+        fields: Names,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        self.nested(|decoder| {
+            let entries = Elements::new(decoder, length, name);
+            let mut newer = NewerFields { entries, fields, known: 0, unknown_with_data: None };
+            let value = visitor.visit_map(&mut newer)?;
+            newer.entries.end()?;
+            match newer.unknown_with_data {
+                Some(field) if newer.known < fields.len() => Err(Error::unknown(name, field)),
+                _ => Ok(value),
+            }
+        })
+    }
+
     /// Visits a sequence. A binary counts as a sequence of bytes, so that a `Vec<u8>` can replace `Bytes`.
     fn visit_sequence<V: Visitor<'de>>(
         &mut self,
@@ -148,7 +171,7 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         let field = (self.owner, self.last_text);
         let may_skip = match self.mode {
-            Mode::Tolerant => true,
+            Mode::Tolerant | Mode::Newer => true,
             Mode::Dropping(names) => names.iter().any(|name| name.split_once('.') == Some(field)),
             Mode::Strict | Mode::Request => false,
         };
@@ -229,10 +252,13 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: &'static str,
-        _: Names,
+        fields: Names,
         visitor: V,
     ) -> Result<V::Value, Error> {
         match self.reader.token()? {
+            Token::Map(length) if matches!(self.mode, Mode::Newer) => self
+                .visit_newer_struct(length, name, fields, visitor)
+                .map_err(|error| error.within(name, "")),
             Token::Map(length) => {
                 self.visit_map(length, name, visitor).map_err(|error| error.within(name, ""))
             }
@@ -322,6 +348,41 @@ impl<'de> de::MapAccess<'de> for Elements<'_, 'de> {
 
     fn size_hint(&self) -> Option<usize> {
         Some((self.decoder.reader.rest.len() / 2).min(self.left as usize))
+    }
+}
+
+/// The entries of a struct, which are compared with the `fields` of its type.
+struct NewerFields<'a, 'de> {
+    entries: Elements<'a, 'de>,
+    fields: Names,
+    /// How many of them have been found.
+    known: usize,
+    unknown_with_data: Option<&'de str>,
+}
+
+impl<'de> de::MapAccess<'de> for NewerFields<'_, 'de> {
+    type Error = Error;
+
+    fn next_key_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<Option<S::Value>, Error> {
+        self.entries.next_key_seed(seed)
+    }
+
+    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
+        let decoder = &self.entries.decoder;
+        // Zero, `None`, `false`, and an empty map, list, text or binary.
+        let is_empty = matches!(
+            decoder.reader.rest,
+            [0x00 | NIL | 0xc2 | 0x80 | 0x90 | 0xa0, ..] | [0xc4, 0, ..]
+        );
+        if self.fields.contains(&decoder.last_text) {
+            self.known += 1;
+        } else if !is_empty {
+            self.unknown_with_data = Some(decoder.last_text);
+        }
+        self.entries.next_value_seed(seed)
     }
 }
 

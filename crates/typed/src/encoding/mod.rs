@@ -110,7 +110,8 @@ pub fn decode_strictly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
 /// The treatment of the stored fields that a type does not have.
 #[derive(Clone, Copy)]
 pub(crate) enum UnknownFields {
-    Skip,
+    /// They are skipped, unless they seem to be known fields with a new name.
+    SkipNew,
     /// Only these are skipped. Each has the form `Type.field`.
     SkipOnly(&'static [&'static str]),
     Refuse,
@@ -128,7 +129,7 @@ pub(crate) fn decode_stored<T: DeserializeOwned>(
     unknown_fields: UnknownFields,
 ) -> Result<T, Undecodable> {
     let mode = match unknown_fields {
-        UnknownFields::Skip => Mode::Tolerant,
+        UnknownFields::SkipNew => Mode::Newer,
         UnknownFields::SkipOnly(names) => Mode::Dropping(names),
         UnknownFields::Refuse => Mode::Strict,
     };

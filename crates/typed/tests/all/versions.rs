@@ -119,7 +119,43 @@ fn a_declared_field_is_dropped_with_its_parts_and_the_others_stay() {
 
 #[test]
 fn an_old_member_reads_the_snapshot_of_a_new_one_with_further_fields() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    struct Grown {
+        #[serde(flatten)]
+        shop: first::Shop,
+        limit: u32,
+    }
+
+    impl Default for Grown {
+        fn default() -> Self {
+            Self { shop: first::Shop::default(), limit: 5 }
+        }
+    }
+
+    impl App for Grown {
+        type Command = first::Command;
+        type Reply = ();
+        const VERSION: u32 = 1;
+
+        fn apply(&mut self, _: first::Command, _: &mut Context<Self>) {
+            self.shop.items.insert(1, None);
+        }
+    }
+
     let mut machine = Typed::<first::Shop>::new();
-    machine.restore(&mut &snapshot_of::<declared::Shop>()[..]).unwrap();
+    machine.restore(&mut &snapshot_of::<Grown>()[..]).unwrap();
     assert_eq!(machine.reader().read(|shop| shop.items.len()), Ok(1));
+}
+
+/// With `#[serde(alias)]`, a new program reads the old name, and writes the new one.
+#[test]
+fn an_old_member_refuses_a_snapshot_in_which_a_field_has_a_new_name() {
+    for (snapshot, field) in
+        [(snapshot_of::<top::Shop>(), "remarks"), (snapshot_of::<deep::Shop>(), "cost")]
+    {
+        let mut machine = Typed::<first::Shop>::new();
+        assert!(machine.restore(&mut &snapshot[..]).is_err());
+        let why = machine.failure().unwrap().why;
+        assert!(why.contains(field) && why.contains("upgrade this member"), "{why}");
+    }
 }
