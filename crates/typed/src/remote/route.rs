@@ -64,11 +64,12 @@ impl Route {
                 addresses.push(given.clone());
             }
         }
-        for address in self.learnt() {
-            if !addresses.iter().any(|known| without_scheme(known) == without_scheme(address)) {
-                addresses.push(address.clone());
-            }
-        }
+        addresses.extend(self.learnt().cloned());
+
+        // After an address that occurs twice, each round would begin with it again.
+        let mut seen = BTreeSet::new();
+        addresses.retain(|address| seen.insert(without_scheme(address).to_owned()));
+
         let position = |wanted: &str| {
             let exact = addresses.iter().position(|address| address == wanted);
             exact.or_else(|| addresses.iter().position(|address| is_same(address, wanted)))
@@ -267,6 +268,24 @@ mod tests {
             assert!(route.accepts(&welcome));
         }
         assert_eq!(tried, [1, 2, 3]);
+    }
+
+    /// Host 1 has had two members of the group, and the application has given an address twice. No member has a leader.
+    #[test]
+    fn an_address_that_occurs_twice_does_not_hold_the_client() {
+        for given in [&["1"][..], &["1", "1", "2"]] {
+            let mut route = Route::new(given.iter().map(|it| (*it).to_owned()).collect());
+            let mut tried = BTreeSet::new();
+            for _ in 0..5 {
+                tried.insert(split_host(&route.next().unwrap().0).0.to_owned());
+                let members = [1, HOST_IDS + 1, 2, 3].map(|id| (id, (id % HOST_IDS).to_string()));
+                let mut welcome = Welcome { members: members.into(), ..Welcome::default() };
+                name_hosts(&mut welcome);
+                route.learn(&welcome);
+                assert!(route.accepts(&welcome));
+            }
+            assert_eq!(tried.len(), 3, "{given:?}");
+        }
     }
 
     /// All members name one leader, which applies nothing, and up to three followers cannot serve either.
