@@ -121,6 +121,8 @@ Examples:
         options: Vec<String>,
     },
     HandBack(hand_back::HandBackArguments),
+    #[command(hide = true)]
+    LockGuard(client::guard::GuardArguments),
     /// Print a script that completes commands and options in a shell
     #[command(after_help = "\
 Examples:
@@ -172,6 +174,7 @@ fn main() -> ExitCode {
             );
         }
         Command::HandBack(arguments) => hand_back::run(&arguments),
+        Command::LockGuard(arguments) => client::guard::run(&arguments),
         Command::Completion { shell } => print_completion(shell),
     };
     result.map_or_else(Failure::report, |()| ExitCode::SUCCESS)

@@ -5,7 +5,7 @@ use rustix::process::Pid;
 #[cfg(target_os = "linux")]
 pub(crate) use linux::*;
 #[cfg(not(target_os = "linux"))]
-pub(crate) use portable::*;
+pub(crate) use {portable::*, std::env::current_exe as own_program};
 
 pub(crate) struct Process {
     pub(crate) pid: Pid,
@@ -17,12 +17,20 @@ mod linux {
     use super::Process;
     use rustix::process::{Pid, getpid, set_child_subreaper};
     use std::io;
+    use std::path::PathBuf;
 
     /// Makes this program the parent of its descendants whose own parent ends (`PR_SET_CHILD_SUBREAPER`
     /// in prctl(2)). Returns whether the system can do that.
     pub(crate) fn adopt_orphans() -> io::Result<bool> {
         set_child_subreaper(Some(getpid()))?;
         Ok(true)
+    }
+
+    /// The file of this program, even if an upgrade has replaced it. A process that is started from it has another name,
+    /// so `killall driftless` spares it.
+    pub(crate) fn own_program() -> io::Result<PathBuf> {
+        let link = PathBuf::from("/proc/self/exe");
+        if link.exists() { Ok(link) } else { std::env::current_exe() }
     }
 
     /// All processes. Without `/proc` there are none.

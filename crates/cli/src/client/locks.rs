@@ -1,6 +1,7 @@
 //! `lock` and `elect`.
 
 use super::Connection;
+use super::guard;
 use super::job::Job;
 use super::key_output::kv_json;
 use crate::failure::{Context as _, Failure};
@@ -16,7 +17,6 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
-use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{sleep, timeout};
 
@@ -32,6 +32,7 @@ const NOTICE_DELAY: Duration = Duration::from_millis(500);
 Only one client at a time holds a lock; the others wait in the order in which they came. The lock is
 released when the command ends, or without one when you press Ctrl-C. It is lost if this program cannot
 renew its lease within --ttl; then the command is stopped, with all processes that it has started.
+They are killed at once if this program is killed.
 
 The command gets the key of the lock in ETCD_LOCK_KEY, and a fencing token in ETCD_LOCK_REV: a number
 that is higher for each later holder. Its exit code becomes that of this program.
@@ -184,8 +185,7 @@ pub(super) async fn lock(arguments: &LockArguments) -> Result<(), Failure> {
     let Some(lock) = Box::pin(while_leased(&session, waiting)).await? else { return Ok(()) };
     let pb::LockResponse { key, fencing_token, .. } = lock.into_inner();
     if let Some((program, options)) = arguments.command.split_first() {
-        let mut command = Command::new(program);
-        command.args(options);
+        let mut command = guard::command(program, options).context("cannot find this program")?;
         command.env("ETCD_LOCK_KEY", OsStr::from_bytes(&key));
         command.env("ETCD_LOCK_REV", fencing_token.to_string());
         let job = Job::start(&mut command).context(format!("cannot run {}", program.display()));
@@ -228,7 +228,7 @@ async fn run_job(mut job: Job, session: &LeaseSession) -> Result<ExitStatus, Fai
 }
 
 /// The result of a command, with the exit codes of shells.
-fn exit(status: ExitStatus) -> Result<(), Failure> {
+pub(super) fn exit(status: ExitStatus) -> Result<(), Failure> {
     let code = status.code().or_else(|| Some(128 + status.signal()?)).unwrap_or(1);
     if code == 0 { Ok(()) } else { Err(Failure::Command(u8::try_from(code).unwrap_or(1))) }
 }

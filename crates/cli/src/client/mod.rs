@@ -3,6 +3,7 @@
 mod compact;
 mod endpoints;
 mod follow;
+pub(crate) mod guard;
 mod health;
 mod inspect;
 mod job;

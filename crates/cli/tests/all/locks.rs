@@ -66,6 +66,23 @@ fn all_processes_of_a_command_end_before_the_lock_is_left() {
 }
 
 #[test]
+fn all_processes_of_a_command_end_when_the_holder_is_killed() {
+    if driftless_harness::skip_without_linux("other systems let no program adopt orphans") {
+        return;
+    }
+    let cluster = Cluster::of_one();
+    let mut holder =
+        Process::spawn(with(&cluster, "lock", &["--ttl", "300", "l", "sh", "-c", JOB]));
+    let pids = [(); 3].map(|()| holder.expect("pid ")[4..].parse::<i32>().unwrap());
+    let began = std::time::Instant::now();
+    signal(holder.pid(), Signal::KILL);
+    crate::common::eventually("the processes end", || {
+        (pids.map(is_alive) == [false; 3]).then_some(())
+    });
+    assert!(began.elapsed().as_secs() < 50, "they have ended by themselves");
+}
+
+#[test]
 fn a_command_can_read_from_the_terminal() {
     if !command("script").arg("--version").output().is_ok_and(|it| it.status.success()) {
         return driftless_harness::report_skipped("the terminal needs `script` from util-linux");
