@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `snapshot-REVISION-TIME.db` | a snapshot in etcd's format, and when it was requested, in milliseconds since 1970 |
 //! | `revisions-NUMBER.log` | a part of the log |
+//! | `interrupted` | why the backup cannot record, while that is so. A full disk leaves it empty |
 //!
 //! The log and the snapshots are independent: a moment can be restored if there is a snapshot before
 //! it, and the log contains all revisions from there on. A log file that is no continuation begins a
@@ -26,6 +27,8 @@ use std::sync::Arc;
 /// A running backup writes a record more often than this. After a longer silence, revisions may be
 /// missing.
 const SILENCE_MS_MAX: i64 = 30_000;
+
+const INTERRUPTED: &str = "interrupted";
 
 /// A revision, and a time at which it was the last one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +88,7 @@ impl From<BackupError> for MomentError {
 /// Whether a backup takes a file with this name for one of its own, complete or not.
 pub fn is_file_of_backup(name: &str) -> bool {
     let name = name.strip_suffix(".part").unwrap_or(name);
-    moment_in(name).is_some() || log_number_in(name).is_some()
+    moment_in(name).is_some() || log_number_in(name).is_some() || name == INTERRUPTED
 }
 
 fn moment_in(name: &str) -> Option<Moment> {
@@ -218,6 +221,22 @@ impl BackupDirectory {
         &self.path
     }
 
+    /// Why the backup cannot record, if its last process has said so. The text may be empty.
+    pub fn interruption(&self) -> Option<String> {
+        fs::read(self.path.join(INTERRUPTED))
+            .ok()
+            .map(|text| String::from_utf8_lossy(&text).into_owned())
+    }
+
+    /// Stores that reason as far as the disk allows, or removes it.
+    pub(crate) fn set_interruption(directory: &Path, reason: Option<&str>) {
+        let path = directory.join(INTERRUPTED);
+        let _ = match reason {
+            Some(reason) => fs::write(path, reason),
+            None => fs::remove_file(path),
+        };
+    }
+
     /// The cluster ID, if there is a log.
     pub fn cluster_id(&self) -> Option<u64> {
         self.logs.last().map(|log| log.header.cluster_id)
@@ -250,8 +269,10 @@ impl BackupDirectory {
     /// Deletes the files that no moment from `time_ms` on needs. Returns the number of deleted
     /// snapshots.
     pub(crate) fn remove_before(&self, time_ms: i64) -> io::Result<usize> {
-        let first = self.snapshots.iter().rposition(|file| file.moment.time_ms <= time_ms);
-        let Some(first) = first else { return Ok(0) };
+        let last_old = self.snapshots.iter().rposition(|file| file.moment.time_ms <= time_ms);
+        let Some(last_old) = last_old else { return Ok(0) };
+        // A damaged snapshot cannot replace the earlier ones.
+        let first = (1..=last_old).rfind(|n| self.snapshots[*n].open().is_ok()).unwrap_or(0);
         for snapshot in &self.snapshots[..first] {
             fs::remove_file(&snapshot.path)?;
         }

@@ -9,7 +9,7 @@
 
 use super::appender::LogAppender;
 use super::digest::KeyDigests;
-use super::directory::{BackupDirectory, Moment, Scan};
+use super::directory::{BackupDirectory, Moment, Scan, SnapshotFile};
 use super::log::{LeaseTtl, LogHeader};
 use super::notes::{Notes, UsersVersion};
 use super::now_ms;
@@ -30,6 +30,9 @@ pub struct Recorder {
     users: Option<(UsersVersion, i64)>,
     /// The users in the last snapshot.
     saved_users: UsersVersion,
+    /// If `saved_users` has followed changes without an effect: the version in the last snapshot, which the log notes
+    /// in its place.
+    same_users: Option<UsersVersion>,
     /// The TTLs of the leases in the last check.
     leases: BTreeMap<i64, i64>,
     /// The TTLs of the leases in the log. `None`: the current file has not listed them.
@@ -94,7 +97,18 @@ impl Recorder {
         let header = LogHeader { cluster_id, first_revision, time_ms, is_continuation };
         let log = LogAppender::with_header(&directory, &header).map_err(failed)?;
         let directory = path.to_owned();
-        Ok((Self { directory, log, users, saved_users, leases, logged_leases: None }, start))
+        Ok((
+            Self {
+                directory,
+                log,
+                users,
+                saved_users,
+                same_users: None,
+                leases,
+                logged_leases: None,
+            },
+            start,
+        ))
     }
 
     /// The log.
@@ -170,6 +184,7 @@ impl Recorder {
         let file = DatabaseFile::unverified(snapshot)?;
         let revision = file.read(schema::revision)?;
         self.saved_users = UsersVersion::of_snapshot(&file)?;
+        self.same_users = None;
         let moment = Moment { revision, time_ms: self.log.time_of(requested_ms) };
         BackupDirectory::add_snapshot(&self.directory, snapshot, moment)
             .and_then(|()| self.log.start_file(self.log.last_revision(), true))
@@ -178,10 +193,33 @@ impl Recorder {
         Ok(revision)
     }
 
+    /// Returns whether a verified snapshot of this connection has the users of the last saved one, in which case the log
+    /// refers to that.
+    pub(crate) fn confirm_users(&mut self, snapshot: &Path) -> Result<bool, BackupError> {
+        let directory = BackupDirectory::open(&self.directory)?;
+        let Some(Ok(saved)) = directory.snapshots.last().map(SnapshotFile::open) else {
+            return Ok(false);
+        };
+        let file = DatabaseFile::unverified(snapshot)?;
+        if !have_same_users(&saved.users()?, &file.users()?) {
+            return Ok(false);
+        }
+
+        self.saved_users = UsersVersion::of_snapshot(&file)?;
+        self.same_users = Some(UsersVersion::of_snapshot(&saved)?);
+        let notes = Notes::of(self.users_at(self.log.last_revision()));
+        // The time of the last record stays, because no check has confirmed a later one.
+        (self.log.mark(0, Vec::new(), &notes).and_then(|()| self.log.sync()))
+            .map_err(|error| BackupError::Write { path: self.directory.clone(), error })?;
+        Ok(true)
+    }
+
     fn users_at(&self, revision: i64) -> Option<UsersVersion> {
         let known =
             |(version, since)| if revision >= since { version } else { UsersVersion::UNKNOWN };
-        self.users.map(known)
+        let noted =
+            |version| self.same_users.filter(|_| version == self.saved_users).unwrap_or(version);
+        self.users.map(known).map(noted)
     }
 
     /// A restore may begin with any file, so each lists all leases once.
@@ -236,6 +274,14 @@ fn compare(
         return Err(other_history());
     }
     Ok((Start::Continued, last))
+}
+
+/// Ignores the auth revision.
+fn have_same_users(one: &AuthTable, other: &AuthTable) -> bool {
+    let password = |(_, user): (&str, &User)| user.password().cloned();
+    one.is_enabled() == other.is_enabled()
+        && have_same_rights(one, other)
+        && one.users().map(password).eq(other.users().map(password))
 }
 
 /// Ignores passwords, because each member of etcd 3.4 has hashed them with a salt of its own.

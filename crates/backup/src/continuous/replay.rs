@@ -49,7 +49,7 @@ impl BackupDirectory {
                 update_leases(&mut loader.leases, entry);
                 users = entry.notes.users_version().unwrap_or(users);
                 has_unchecked_users = entry.notes.users_version().is_none();
-                if users == base_users {
+                if has_users_of_base(users, base_users, false) {
                     unchanged = unchanged.max(entry.record.revision);
                 }
             }
@@ -65,8 +65,7 @@ impl BackupDirectory {
                 loader.leases.entry(id).or_insert(Lease { id, ttl, remaining_ttl: 0 });
             }
         }
-        // A snapshot may be later than the time of its request.
-        if users != base_users && !(is_base && users < base_users) {
+        if !has_users_of_base(users, base_users, is_base) {
             match self.snapshot_with(users, base)? {
                 Some(file) => loader.take_users(&file)?,
                 None if accepts_older_users => {}
@@ -76,6 +75,20 @@ impl BackupDirectory {
             }
         }
         Ok(Backup { has_unchecked_users, ..loader.finish(bump_revision)? })
+    }
+
+    /// Whether [`load`](Self::load) finds the users of this moment.
+    pub(super) fn has_users_at(&self, moment: Moment) -> Result<bool, BackupError> {
+        let base = self.base(moment).ok_or_else(|| BackupError::NoSnapshot(self.path().into()))?;
+        let base_users = UsersVersion::of_snapshot(&DatabaseFile::unverified(&base.path)?)?;
+        let mut users = base_users;
+        self.read(base.moment, moment, &mut |entry, is_later| {
+            users = entry.notes.users_version().filter(|_| is_later).unwrap_or(users);
+            Ok(())
+        })?;
+        let is_base = moment.revision == base.moment.revision;
+        Ok(has_users_of_base(users, base_users, is_base)
+            || self.snapshot_with(users, base)?.is_some())
     }
 
     /// A snapshot after `base` in the same history that has these users.
@@ -150,6 +163,12 @@ impl BackupDirectory {
         }
         Ok(())
     }
+}
+
+/// Whether the users that the log notes for a moment are those of the snapshot before it. The log notes an older version
+/// after changes without an effect, and a snapshot may be later than the time of its request.
+fn has_users_of_base(noted: UsersVersion, of_base: UsersVersion, is_base: bool) -> bool {
+    noted <= of_base && (is_base || noted != UsersVersion::UNKNOWN)
 }
 
 /// Applies what a record says about leases.

@@ -60,6 +60,19 @@ impl BackupDirectory {
         problems
     }
 
+    /// The last moment, or the reason why it cannot be restored. It assumes that the files are intact.
+    pub fn last_restorable(&self) -> Result<Moment, String> {
+        let last = self.last().map_err(|error| error.to_string())?;
+        if self.has_users_at(last).map_err(|error| error.to_string())? {
+            return Ok(last);
+        }
+        Err(format!(
+            "the last moment, with revision {}, cannot be restored: the users or roles have changed, and no snapshot has \
+             them yet. A running backup soon saves one, unless its disk is full",
+            last.revision
+        ))
+    }
+
     /// Checks a snapshot against the digest of the log before it, and follows the log after it.
     /// Returns the digest that the next snapshot must have.
     fn verify_snapshot(

@@ -6,7 +6,7 @@
 mod checks;
 mod recording;
 
-use crate::continuous::{BackupDirectory, Start};
+use crate::continuous::{BackupDirectory, Start, now_ms};
 use crate::copy_error::CopyError;
 use crate::{BackupError, BoxedFuture};
 use driftless_api as pb;
@@ -22,6 +22,8 @@ use tokio::time::sleep;
 const WHAT: &str = "backup";
 /// The pause after an error.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The pause doubles after each failure that has cost a download, up to this time.
+const BACKOFF_MAX: Duration = Duration::from_secs(300);
 /// How long a backup that is stopped may take to record the last changes.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -59,6 +61,10 @@ pub struct BackupDaemon<'a> {
     last_revision: Cell<Option<i64>>,
     /// The error that interrupts the backup.
     interruption: RefCell<Option<String>>,
+    /// Whether the last attempt to save a snapshot has failed. The interruption then lasts, although the log is written.
+    lacks_snapshot: Cell<bool>,
+    /// The pause after the next failure that costs a download.
+    backoff: Cell<Duration>,
 }
 
 /// The scope of a failure: it ends a request, a session or the backup.
@@ -82,7 +88,12 @@ impl From<driftless_client::Error> for FailureScope {
 
 impl From<BackupError> for FailureScope {
     fn from(error: BackupError) -> Self {
-        Self::Backup(error.into())
+        // A full disk can get space again.
+        if matches!(error, BackupError::Write { .. }) {
+            Self::Session(error.into())
+        } else {
+            Self::Backup(error.into())
+        }
     }
 }
 
@@ -97,6 +108,8 @@ impl<'a> BackupDaemon<'a> {
             stopping: watch::Sender::new(false),
             last_revision: Cell::new(None),
             interruption: RefCell::new(None),
+            lacks_snapshot: Cell::new(false),
+            backoff: Cell::new(RETRY_PAUSE),
         }
     }
 
@@ -127,10 +140,15 @@ impl<'a> BackupDaemon<'a> {
                     sleep(STOP_TIMEOUT).await;
                 }
             };
-            tokio::select! {
-                result = Box::pin(self.run_sessions(cluster)) => result?,
-                () = stopped => {}
-            }
+            let result = tokio::select! {
+                result = Box::pin(self.run_sessions(cluster)) => result,
+                () = stopped => Ok(()),
+            };
+            let has_begun =
+                BackupDirectory::open(self.directory).is_ok_and(|it| it.cluster_id().is_some());
+            let reason = result.as_ref().err().filter(|_| has_begun).map(CopyError::to_string);
+            BackupDirectory::set_interruption(self.directory, reason.as_deref());
+            result?;
             if let Some(revision) = self.last_revision.get() {
                 (self.report)(BackupEvent::Stopped { revision });
             }
@@ -142,6 +160,8 @@ impl<'a> BackupDaemon<'a> {
         let mut sessions = MemberSessions::new(cluster, WHAT);
         let has_connected = Cell::new(false);
         loop {
+            // The session needs space for a snapshot.
+            self.expire();
             let session = sessions.run(async |member, header| {
                 has_connected.set(true);
                 self.check_cluster_id(&header)?;
@@ -162,7 +182,28 @@ impl<'a> BackupDaemon<'a> {
                 return Ok(());
             }
             self.report_interruption(failure);
-            sleep(RETRY_PAUSE).await;
+            sleep(if is_refused { self.next_backoff() } else { RETRY_PAUSE }).await;
+        }
+    }
+
+    fn next_backoff(&self) -> Duration {
+        self.backoff.replace((2 * self.backoff.get()).min(BACKOFF_MAX))
+    }
+
+    /// The backup has the snapshot that it needs.
+    fn has_snapshot(&self) {
+        self.lacks_snapshot.set(false);
+        self.backoff.set(RETRY_PAUSE);
+    }
+
+    /// Deletes the files beyond `keep`.
+    fn expire(&self) {
+        let Some(keep) = self.keep else { return };
+        let Ok(directory) = BackupDirectory::open(self.directory) else { return };
+        let keep_ms = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
+        if let Err(error) = directory.remove_before(now_ms() - keep_ms) {
+            let error = BackupError::Write { path: self.directory.to_owned(), error };
+            self.report_interruption(error.into());
         }
     }
 
@@ -186,6 +227,7 @@ impl<'a> BackupDaemon<'a> {
 
     fn report_start(&self, start: Start, revision: i64) {
         if self.last_revision.replace(Some(revision)).is_none() {
+            BackupDirectory::set_interruption(self.directory, None);
             let is_continued = matches!(start, Start::Continued);
             (self.report)(BackupEvent::Started { revision, is_continued });
         }
@@ -202,13 +244,15 @@ impl<'a> BackupDaemon<'a> {
     fn report_interruption(&self, error: CopyError) {
         let message = Some(error.to_string());
         if self.interruption.replace(message.clone()) != message {
+            BackupDirectory::set_interruption(self.directory, message.as_deref());
             (self.report)(BackupEvent::Interrupted(error));
         }
     }
 
     /// To be called when the log is durable up to this revision.
     fn recorded(&self, revision: i64) {
-        if self.interruption.take().is_some() {
+        if !self.lacks_snapshot.get() && self.interruption.take().is_some() {
+            BackupDirectory::set_interruption(self.directory, None);
             (self.report)(BackupEvent::Resumed { revision });
         }
     }

@@ -23,6 +23,8 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// How long a watch may take for a revision that the member has.
 const REVISION_TIMEOUT: Duration = Duration::from_secs(60);
+/// How often old files are deleted, apart from the times of snapshots.
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(60);
 /// The session ends if the member does not answer this often in a row.
 const ATTEMPTS: u32 = 3;
 /// A snapshot is taken early if the log since the last one is larger than this and than twice the
@@ -38,6 +40,8 @@ pub(super) struct Recording<'a> {
     last_snapshot: Cell<ReceivedSnapshot>,
     /// The size of the log after the last snapshot was added.
     log_bytes: Cell<u64>,
+    /// When a later download has shown that the last snapshot still has the current users.
+    users_confirmed_at: Cell<Option<Instant>>,
 }
 
 /// A snapshot that was received.
@@ -71,9 +75,16 @@ impl<'a> Recording<'a> {
                 directory.last_snapshot().map_or(0, |(_, moment)| moment.time_ms);
         }
         let (recorder, last_snapshot) = (RefCell::new(recorder), Cell::new(snapshot));
-        let recording = Self { backup, member, recorder, last_snapshot, log_bytes: Cell::new(0) };
+        let recording = Self {
+            backup,
+            member,
+            recorder,
+            last_snapshot,
+            log_bytes: Cell::new(0),
+            users_confirmed_at: Cell::new(None),
+        };
         if !is_continued {
-            recording.saved(revision, snapshot)?;
+            recording.saved(revision, snapshot);
         }
         Ok(recording)
     }
@@ -162,42 +173,77 @@ impl<'a> Recording<'a> {
         self.write(|recorder| recorder.append(revision, events, &ttls))
     }
 
+    /// Also deletes old files. While no snapshot can be saved, the log continues.
     async fn take_snapshots(&self) -> Result<(), FailureScope> {
+        let mut expires_at = Instant::now();
+        let mut attempt_at = Instant::now();
         loop {
             sleep(2 * CHECK_INTERVAL_MIN).await;
-            if self.is_snapshot_due() {
-                self.retry(async || self.take_snapshot().await).await?;
+            let is_due = Instant::now() >= attempt_at
+                && (self.is_full_snapshot_due() || self.are_users_due());
+            if is_due || Instant::now() >= expires_at {
+                self.backup.expire();
+                expires_at = Instant::now() + EXPIRY_INTERVAL;
+            }
+            if !is_due {
+                continue;
+            }
+
+            match self.take_snapshot().await {
+                Err(FailureScope::Request(failure)) if !failure.is_unanswered() => {
+                    self.backup.lacks_snapshot.set(true);
+                    self.backup.report_interruption(failure);
+                    attempt_at = Instant::now() + self.backup.next_backoff();
+                }
+                // The other loop ends the session if the member is gone.
+                Err(FailureScope::Request(_)) => {
+                    attempt_at = Instant::now() + self.backup.next_backoff()
+                }
+                taken => taken?,
             }
         }
     }
 
-    fn is_snapshot_due(&self) -> bool {
-        let (last, recorder) = (self.last_snapshot.get(), self.recorder.borrow());
-        let age = Duration::from_millis(now_ms().abs_diff(last.requested_ms));
-        age >= self.backup.snapshot_every
-            || recorder.log().bytes() - self.log_bytes.get() > LOG_BYTES_MAX.max(2 * last.bytes)
-            || recorder.lacks_users() && age >= last.duration * SNAPSHOT_SPACING
+    fn age_of_snapshot(&self) -> Duration {
+        Duration::from_millis(now_ms().abs_diff(self.last_snapshot.get().requested_ms))
+    }
+
+    /// Whether a snapshot must be saved, whatever its users are.
+    fn is_full_snapshot_due(&self) -> bool {
+        let logged_bytes = self.recorder.borrow().log().bytes() - self.log_bytes.get();
+        self.age_of_snapshot() >= self.backup.snapshot_every
+            || logged_bytes > LOG_BYTES_MAX.max(2 * self.last_snapshot.get().bytes)
+    }
+
+    fn are_users_due(&self) -> bool {
+        let spacing = self.last_snapshot.get().duration * SNAPSHOT_SPACING;
+        let age =
+            self.users_confirmed_at.get().map_or_else(|| self.age_of_snapshot(), |at| at.elapsed());
+        self.recorder.borrow().lacks_users() && age >= spacing
     }
 
     async fn take_snapshot(&self) -> Result<(), FailureScope> {
+        let is_for_users = !self.is_full_snapshot_due();
         let snapshot = receive_snapshot(self.backup, self.member).await?;
         let file = incoming(self.backup);
+        if is_for_users && self.recorder.borrow_mut().confirm_users(&file)? {
+            self.users_confirmed_at.set(Some(Instant::now()));
+            self.backup.has_snapshot();
+            return std::fs::remove_file(file).map_err(|error| self.backup.write_failed(error));
+        }
         let revision = self.recorder.borrow_mut().add_snapshot(&file, snapshot.requested_ms)?;
-        self.saved(revision, snapshot)
+        self.saved(revision, snapshot);
+        Ok(())
     }
 
     /// To be called when a snapshot was added to the directory.
-    fn saved(&self, revision: i64, snapshot: ReceivedSnapshot) -> Result<(), FailureScope> {
+    fn saved(&self, revision: i64, snapshot: ReceivedSnapshot) {
         self.last_snapshot.set(snapshot);
+        self.users_confirmed_at.set(None);
         self.log_bytes.set(self.recorder.borrow().log().bytes());
-        if let Some(keep) = self.backup.keep {
-            let keep_ms = i64::try_from(keep.as_millis()).unwrap_or(i64::MAX);
-            let directory = BackupDirectory::open(self.backup.directory)?;
-            let removed = directory.remove_before(now_ms() - keep_ms);
-            removed.map_err(|error| self.backup.write_failed(error))?;
-        }
+        self.backup.has_snapshot();
+        self.backup.expire();
         (self.backup.report)(BackupEvent::Snapshot { revision, bytes: snapshot.bytes });
-        Ok(())
     }
 
     /// Repeats a request within the session, because the next session costs a snapshot.
@@ -239,7 +285,7 @@ impl<'a> Recording<'a> {
 impl Drop for Recording<'_> {
     fn drop(&mut self) {
         // The next file continues after these records.
-        if let Err(FailureScope::Backup(failure)) = self.write(Recorder::sync) {
+        if let Err(FailureScope::Session(failure)) = self.write(Recorder::sync) {
             (self.backup.report)(BackupEvent::SyncFailed(failure));
         }
         self.backup.last_revision.set(Some(self.last_revision()));

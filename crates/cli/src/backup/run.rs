@@ -65,7 +65,7 @@ fn report(event: BackupEvent, json: bool) {
             json!({ "event": "missing", "first_revision": first, "last_revision": last }),
             format!(
                 "the revisions from {first} to {last} are missing, because the cluster has compacted \
-                 them, or was restored with --bump-revision: {AGAIN}"
+                 them, or was restored or recovered: {AGAIN}"
             ),
         ),
         BackupEvent::Damaged { reason } => (

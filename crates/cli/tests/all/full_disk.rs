@@ -2,7 +2,7 @@
 //! mount and are skipped with a message without it.
 
 use crate::common::cluster::Cluster;
-use crate::common::{DRIFTLESS, command, eventually, get};
+use crate::common::{DRIFTLESS, Process, command, eventually, get};
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -114,4 +114,30 @@ fn a_leader_with_a_full_disk_transfers_its_leadership() {
     }
     assert_ne!(cluster.leader(), "n1");
     assert_eq!(cluster.exec(&["get", "--prefix", "big/", "--count"]), "120\n");
+}
+
+#[test]
+fn a_backup_reports_its_full_disk_and_recovers_when_old_files_expire() {
+    let cluster = Cluster::of_one();
+    let Some(disk) = SmallDisk::mount(&cluster, "backup", 14) else { return };
+    for key in ["a", "b", "c", "d"] {
+        assert!(put_large(&cluster, "n1", key).status.success());
+    }
+    let mut backup = command(DRIFTLESS);
+    backup.args(["backup", "run", "--keep=6s", "--snapshot-every=1s"]).arg(&disk.0);
+    let mut backup = Process::spawn(backup.args(["--endpoints", &cluster.endpoint("n1")]));
+    let verifies = || {
+        command(DRIFTLESS)
+            .args(["backup", "verify"])
+            .arg(&disk.0)
+            .output()
+            .unwrap()
+            .status
+            .success()
+    };
+
+    backup.expect("No space left");
+    eventually("the check fails", || (!verifies()).then_some(()));
+    backup.expect("saved a snapshot");
+    eventually("the check passes", || verifies().then_some(()));
 }
