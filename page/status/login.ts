@@ -57,6 +57,8 @@ export class Login {
     try {
       const response = await fetch(AUTHENTICATE, {
         method: "POST",
+        // Behind a proxy, the member cannot tell from the host name that this page is its own.
+        headers: { "X-Driftless-Dashboard": "1" },
         body,
         signal: AbortSignal.timeout(30_000),
       });

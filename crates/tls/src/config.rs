@@ -149,6 +149,10 @@ impl Material {
         identity: Arc<CertifiedKey>,
     ) -> Result<Arc<ServerConfig>, LoadError> {
         let verifier: Arc<dyn ClientCertVerifier> = if options.require_client_certificate {
+            // Anybody can get a certificate of an authority of the operating system.
+            if options.trusted_ca_file.is_none() {
+                return Err(LoadError::NoClientCa);
+            }
             self.verifier(Some(self.authorities()?))
         } else {
             WebPkiClientVerifier::no_client_auth()

@@ -24,6 +24,9 @@ pub enum LoadError {
     /// No trusted authorities are given, and the operating system has none either.
     #[error("there are no trusted CA certificates: neither in the options nor on this machine")]
     NoTrustedCa,
+    /// Clients must present a certificate, but no trusted authorities are given.
+    #[error("client certificates are required, but no file of trusted CA certificates is given")]
+    NoClientCa,
     /// The options cannot be used together.
     #[error("the TLS options cannot be used: {0}")]
     Options(rustls::Error),

@@ -14,7 +14,8 @@ pub struct TlsOptions {
     pub identity: Option<IdentityFiles>,
     /// A separate certificate for opening connections. `None`: `identity`.
     pub client_identity: Option<IdentityFiles>,
-    /// The certificates of the trusted authorities. `None`: those of the operating system.
+    /// The certificates of the trusted authorities. `None`: servers may have those of the operating system,
+    /// and no client certificate can be required.
     pub trusted_ca_file: Option<PathBuf>,
     /// Whether clients must present a certificate of a trusted authority.
     pub require_client_certificate: bool,

@@ -90,6 +90,11 @@ impl Tls {
         self.shared.options.identity.is_some()
     }
 
+    /// Whether a connection is accepted only with a certificate of a trusted authority.
+    pub fn requires_client_certificate(&self) -> bool {
+        self.has_certificate() && self.shared.options.require_client_certificate
+    }
+
     /// When the certificates in use are valid. A certificate that is renewed automatically is left out.
     pub fn validities(&self) -> Vec<crate::Validity> {
         let mut validities = self.shared.config.read().validities.clone();

@@ -340,7 +340,7 @@ async fn add_user(arguments: AddUserArguments) -> Result<(), Failure> {
     let (name, password) = match name.split_once(':') {
         _ if no_password => (name, String::new()),
         Some((name, password)) if new_user_password.is_none() => {
-            (name.to_owned(), password.to_owned())
+            (name.to_owned(), new_password(name, Some(password.to_owned()))?)
         }
         _ => {
             let password = new_password(&name, new_user_password)?;
@@ -358,10 +358,17 @@ async fn add_user(arguments: AddUserArguments) -> Result<(), Failure> {
 }
 
 fn new_password(name: &str, given: Option<String>) -> Result<String, Failure> {
-    match given {
-        Some(password) => Ok(password),
-        None => read_password(&format!("New password of {name}: ")),
+    let password = match given {
+        Some(password) => password,
+        None => read_password(&format!("New password of {name}: "))?,
+    };
+    if password.is_empty() {
+        return Err(Failure::new(format!(
+            "the password of {name} is empty, and would never log in: give one, or add a user for certificates \
+             with --no-password"
+        )));
     }
+    Ok(password)
 }
 
 /// Sends a request that changes users or roles.

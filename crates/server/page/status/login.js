@@ -34,6 +34,7 @@ export class Login {
         try {
             const response = await fetch(AUTHENTICATE, {
                 method: "POST",
+                headers: { "X-Driftless-Dashboard": "1" },
                 body,
                 signal: AbortSignal.timeout(30_000),
             });

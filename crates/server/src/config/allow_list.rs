@@ -13,6 +13,9 @@ pub enum AllowList {
 }
 
 impl AllowList {
+    /// The list that allows nothing.
+    pub const NONE: Self = Self::Only(BTreeSet::new());
+
     /// Parses a list that is separated by commas. As in etcd, an empty list and `*` allow everything.
     pub fn parse(list: &str) -> Self {
         let names: BTreeSet<String> = list

@@ -209,7 +209,7 @@ impl MemberConfig {
             listen_peer_urls,
             listen_metrics_urls,
             enable_grpc_gateway: given.get(&options::ENABLE_GRPC_GATEWAY)?,
-            cors: given.get(&options::CORS)?,
+            cors: given.get(&options::CORS)?.unwrap_or(AllowList::NONE),
             host_whitelist: given.get(&options::HOST_WHITELIST)?,
             client_tls,
             peer_tls,

@@ -55,8 +55,8 @@ options! {
         SOCKET_REUSE_PORT: bool = "socket-reuse-port";
         /// serve the API as JSON under /v3/
         ENABLE_GRPC_GATEWAY: bool = "enable-grpc-gateway", default "true";
-        /// web pages that may send requests to this member, such as https://ui.example.com. *: all
-        CORS: Origins = "cors", value "ORIGIN,...", default "*";
+        /// web pages of other origins that may send requests, such as https://ui.example.com. *: all [none]
+        CORS: Option<Origins> = "cors", value "ORIGIN,...";
         /// host names under which this member serves HTTP/1.1 without TLS. *: all
         HOST_WHITELIST: AllowList = "host-whitelist", value "HOST,...", default "*";
         /// interval of the leader's heartbeats
@@ -136,8 +136,8 @@ options! {
         DISCOVERY_SRV: Option<String> = "discovery-srv", value "DOMAIN";
         /// suffix of the services in these records: _etcd-server-NAME and _etcd-server-ssl-NAME
         DISCOVERY_SRV_NAME: Option<String> = "discovery-srv-name", value "NAME";
-        /// keep the data and the IDs, and remove all other members, at every start with this
-        /// option. Only for one survivor, after a majority is lost for good
+        /// keep the data and the IDs, and remove all other members. Only for one survivor, after a
+        /// majority is lost for good. It is ignored if the previous start had it too
         FORCE_NEW_CLUSTER: bool = "force-new-cluster", default "false";
         /// refuse membership changes that could leave no majority of started members
         STRICT_RECONFIG_CHECK: bool = "strict-reconfig-check", default "true";
@@ -160,7 +160,7 @@ options! {
         /// clients need a certificate of a trusted CA. Its common name is the user of calls without
         /// a token
         CLIENT_CERT_AUTH: bool = "client-cert-auth", default "false";
-        /// trusted CA certificates for clients, which then need a certificate [those of the system]
+        /// trusted CA certificates for clients, which then need a certificate
         TRUSTED_CA_FILE: Option<PathBuf> = "trusted-ca-file";
         /// revoked certificates of clients (CRL)
         CLIENT_CRL_FILE: Option<PathBuf> = "client-crl-file";
@@ -182,7 +182,7 @@ options! {
         /// members that connect need a certificate of a trusted CA
         PEER_CLIENT_CERT_AUTH: bool = "peer-client-cert-auth", default "false";
         /// trusted CA certificates for the other members, which then need a certificate [those of
-        /// the system]
+        /// the system, only for the certificates of members that it connects to]
         PEER_TRUSTED_CA_FILE: Option<PathBuf> = "peer-trusted-ca-file";
         /// revoked certificates of members (CRL)
         PEER_CRL_FILE: Option<PathBuf> = "peer-crl-file";

@@ -79,7 +79,7 @@ fn options_that_etcd_lacks_are_parsed_the_same_way() {
 fn the_json_gateway_can_be_restricted() {
     let config = parse(&[]).unwrap();
     assert!(config.enable_grpc_gateway);
-    assert_eq!((config.cors, config.host_whitelist), (AllowList::All, AllowList::All));
+    assert_eq!((config.cors, config.host_whitelist), (AllowList::NONE, AllowList::All));
     let options =
         ["--enable-grpc-gateway=false", "--cors=https://a.b:1,http://c", "--host-whitelist=d"];
     let config = parse(&options).unwrap();
@@ -366,7 +366,10 @@ fn errors_for_invalid_options_name_the_remedy() {
         (&["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"], "is higher than"),
         (&["--tls-min-version=TLS1.3", "--cipher-suites=x"], "are for TLS 1.2"),
         (&["--tls-max-version=TLS1.2", "--cipher-suites=x"], "a list with a supported suite"),
-        (&["--allowed-cn=a", "--client-cert-allowed-hostname=b"], "exclude each other"),
+        (
+            &["--trusted-ca-file=ca", "--allowed-cn=a", "--client-cert-allowed-hostname=b"],
+            "exclude each other",
+        ),
         (&["--auto-tls", "--self-signed-cert-validity=0"], "a number of years"),
         (&["--listen-client-urls=, ,"], "it is empty"),
         (&["--election-timeout=400"], "at least 5 times"),
@@ -647,17 +650,19 @@ fn the_tls_options_are_combined_like_in_etcd() {
 
     for (arguments, expected) in [
         (&["--auto-tls", "--cert-file=c"][..], "--auto-tls has no effect"),
-        (&["--auto-tls", "--client-cert-auth"], "--client-cert-auth has no effect"),
         (
             &["--cert-file=c", "--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"],
             "TLS_RSA_WITH_RC4_128_SHA are not supported",
         ),
         (
-            &["--cert-file=c", "--client-cert-auth", "--listen-client-urls=https://h:1,http://h:3"],
+            &[
+                "--cert-file=c",
+                "--trusted-ca-file=ca",
+                "--listen-client-urls=https://h:1,http://h:3",
+            ],
             "http://h:3 can be used without a certificate",
         ),
         (&["--cert-file=c", "--listen-client-urls=http://h:1"], "--cert-file has no effect"),
-        (&["--cert-file=c", "--allowed-cn=a"], "--allowed-cn refuses no connection"),
     ] {
         let config = options(&[&["--peer-auto-tls"][..], arguments].concat()).unwrap();
         let [warning] = &config.warnings[..] else { panic!("{:?}", config.warnings) };
@@ -666,10 +671,37 @@ fn the_tls_options_are_combined_like_in_etcd() {
 }
 
 #[test]
+fn each_option_that_asks_clients_for_certificates_has_that_effect_or_is_refused() {
+    let requirements = [
+        "--client-cert-auth",
+        "--trusted-ca-file=ca",
+        "--allowed-cn=a",
+        "--client-cert-allowed-hostname=h",
+        "--client-crl-file=crl",
+    ];
+    for requirement in requirements {
+        for identity in ["--cert-file=c", "--auto-tls", "--name=without-a-certificate"] {
+            for urls in ["https://h:1", "http://h:1", "https://h:1,http://h:3"] {
+                for ca in ["--trusted-ca-file=ca", "--log-level=info"] {
+                    let listen = format!("--listen-client-urls={urls}");
+                    let arguments = [requirement, identity, ca, &listen];
+                    let is_complete = [requirement, ca].contains(&"--trusted-ca-file=ca")
+                        && urls.starts_with("https")
+                        && !identity.starts_with("--name");
+                    let required = parse(&arguments)
+                        .map(|it| it.client_tls.options.require_client_certificate);
+                    assert_eq!(required.ok(), is_complete.then_some(true), "{arguments:?}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
 fn the_tls_options_of_a_file_are_in_groups() {
     let config = in_file(
         "listen-client-urls: https://h:1\nlisten-peer-urls: https://h:2\ntls-max-version: TLS1.2\n\
-         client-transport-security:\n  cert-file: c\n  key-file: k\n  allowed-cn: [a, b]\n\
+         client-transport-security:\n  cert-file: c\n  key-file: k\n  trusted-ca-file: ca\n  allowed-cn: [a, b]\n\
          peer-transport-security:\n  cert-file: p\n  key-file: q\n  client-cert-auth: true\n  \
          trusted-ca-file: ca\n  allowed-hostname: [h]\n  skip-client-san-verification: true\n",
     )

@@ -78,6 +78,17 @@ impl TlsOptionNames {
         option.name
     }
 
+    fn is_for_peers(&self) -> bool {
+        self.certificate.name == options::PEER_CERT_FILE.name
+    }
+
+    fn needs_ca(&self, requirement: &str) -> ConfigError {
+        ConfigError::Contradiction(format!(
+            "--{requirement} requires --{}, the CA whose certificates this member accepts",
+            self.trusted_ca.name
+        ))
+    }
+
     /// The error for a file that cannot be used.
     pub(crate) fn error(&self, error: LoadError) -> ConfigError {
         match error {
@@ -85,10 +96,7 @@ impl TlsOptionNames {
                 let path = path.display().to_string();
                 ConfigError::BadTlsFile { name: self.of_file(role), path, why: problem.to_string() }
             }
-            LoadError::NoTrustedCa => ConfigError::Contradiction(format!(
-                "--{} requires --{}, because this machine has no trusted CA certificates",
-                self.client_authentication.name, self.trusted_ca.name
-            )),
+            LoadError::NoClientCa => self.needs_ca(self.client_authentication.name),
             error => ConfigError::Contradiction(error.to_string()),
         }
     }
@@ -100,33 +108,37 @@ impl TlsConfig {
         names: &TlsOptionNames,
         warnings: &mut Vec<String>,
     ) -> Result<Self, ConfigError> {
-        let is_peer = names.certificate.name == options::PEER_CERT_FILE.name;
+        let is_peer = names.is_for_peers();
         let is_set =
             |flag: &&Flag| given.text(flag).is_some_and(|text| !text.eq_ignore_ascii_case("false"));
         let requirements: [&Flag; 3] = [names.revocations, names.common_names, names.host_names];
         let identity = identity(given, names.certificate, names.key)?;
         let mut options = TlsOptions::default();
         (options.versions, options.cipher_suites) = protocol(given, is_peer, warnings)?;
-        if given.get(names.self_signed)? {
-            if identity.is_none() {
-                let authentication: [&Flag; 2] = [names.trusted_ca, names.client_authentication];
-                if let Some(Flag { name, .. }) =
-                    authentication.into_iter().chain(requirements).find(is_set)
-                {
-                    warnings.push(format!(
-                        "--{} accepts connections without a certificate: --{name} has no effect",
-                        names.self_signed.name
-                    ));
-                }
-                options.accept_any_server = true;
-                let years = given.get(&options::SELF_SIGNED_CERT_VALIDITY)?;
-                return Ok(Self { options, self_signed_years: Some(years) });
-            }
+        let authentication: [&Flag; 2] = [names.client_authentication, names.trusted_ca];
+        let requirement = authentication.into_iter().chain(requirements).find(is_set);
+
+        let mut self_signed_years = None;
+        if given.get(names.self_signed)? && identity.is_none() {
+            options.accept_any_server = true;
+            self_signed_years = Some(given.get(&options::SELF_SIGNED_CERT_VALIDITY)?);
+        } else if given.get(names.self_signed)? {
             warnings.push(format!(
                 "--{} has no effect, because --{} is given",
                 names.self_signed.name, names.certificate.name
             ));
         }
+        // The other members have self-signed certificates too, which no CA vouches for.
+        if is_peer && self_signed_years.is_some() {
+            warnings.extend(requirement.map(|Flag { name, .. }| {
+                format!(
+                    "--{} accepts connections without a certificate: --{name} has no effect",
+                    names.self_signed.name
+                )
+            }));
+            return Ok(Self { options, self_signed_years });
+        }
+
         options.identity = identity;
         if is_peer {
             options.client_identity =
@@ -135,6 +147,11 @@ impl TlsConfig {
             options.check_client_address = options.identity.is_some() && !skips_address;
         }
         options.trusted_ca_file = given.get(names.trusted_ca)?;
+        if let Some(Flag { name, .. }) =
+            requirement.filter(|_| !is_peer && options.trusted_ca_file.is_none())
+        {
+            return Err(names.needs_ca(name));
+        }
         options.require_client_certificate =
             given.get(names.client_authentication)? || options.trusted_ca_file.is_some();
         if !options.require_client_certificate
@@ -149,7 +166,7 @@ impl TlsConfig {
         }
         options.revocation_file = given.get(names.revocations)?;
         options.allowed_names = allowed_names(given, names)?;
-        Ok(Self { options, self_signed_years: None })
+        Ok(Self { options, self_signed_years })
     }
 
     /// Whether connections with TLS can be accepted.
@@ -253,6 +270,14 @@ pub(super) fn check_urls(
         return Err(ConfigError::Contradiction(format!(
             "{url} requires a certificate: set --{} and --{}, or --{}",
             names.certificate.name, names.key.name, names.self_signed.name
+        )));
+    }
+    // The peers need this combination while they change to TLS.
+    if encrypted.is_empty() && tls.options.require_client_certificate && !names.is_for_peers() {
+        return Err(ConfigError::Contradiction(format!(
+            "--{} asks clients for certificates, but no URL in --listen-client-urls begins with https:// or unixs://, \
+             so every client would be admitted: change the URLs, or remove that option and --{}",
+            names.trusted_ca.name, names.client_authentication.name
         )));
     }
     let plain: Vec<&str> =

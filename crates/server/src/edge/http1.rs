@@ -1,5 +1,6 @@
 //! Requests over HTTP/1.1: pages for operators, and the JSON gateway.
 
+use super::access::Sender;
 use super::body::Pieces;
 use super::gateway::{self, GatewayRequest, Part};
 use super::limits::ConnectionLimits;
@@ -58,18 +59,23 @@ pub(super) async fn respond<B: Backend>(
     let path = head.uri.path_and_query().map_or("", |path| path.as_str());
     let text = |name| head.headers.get(name).and_then(|value: &HeaderValue| value.to_str().ok());
     let host = head.uri.authority().map(Authority::as_str).or_else(|| text(header::HOST));
+    let mut metadata = CallMetadata::default();
+    let mut sender = Sender::default();
+    for (name, value) in &head.headers {
+        if !sender.heed(name.as_str().as_bytes(), value.as_bytes()) {
+            metadata.heed(name.as_str().as_bytes(), value.as_bytes());
+        }
+    }
     let (target, origin) = if limits.operator_only {
         (Target::Operator, None)
     } else if !is_encrypted && let Some(page) = limits.http.refused_host(host.unwrap_or_default()) {
         (Target::Known(page), None)
+    } else if let Some(page) = limits.http.refused_origin(&sender, host) {
+        (Target::Known(page), None)
     } else {
-        let origin = limits.http.allowed_origin(text(header::ORIGIN));
+        let origin = limits.http.allowed_origin(sender.origin.as_deref());
         (limits.http.target(method, path), origin)
     };
-    let mut metadata = CallMetadata::default();
-    for (name, value) in &head.headers {
-        metadata.heed(name.as_str().as_bytes(), value.as_bytes());
-    }
     let page = match target {
         Target::Operator => {
             let is_read = matches!(method, HttpMethod::Get | HttpMethod::Head);

@@ -35,10 +35,10 @@ impl Output {
     }
 
     fn file(path: &Path, rotation: Option<Rotation>) -> io::Result<Self> {
-        let Some(rotation) = rotation else { return append_to(path, 0o644).map(Self::File) };
+        let Some(rotation) = rotation else { return append_to(path).map(Self::File) };
         let path = std::path::absolute(path)?;
         path.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-        let file = append_to(&path, 0o600)?;
+        let file = append_to(&path)?;
         if path.starts_with("/dev") && !path.starts_with("/dev/shm") || !file.metadata()?.is_file()
         {
             return Ok(Self::File(file));
@@ -70,13 +70,13 @@ impl Output {
     }
 }
 
-/// Opens a file to append to it, and creates it with `mode`. The standard streams are not opened by
+/// Opens a file to append to it, and creates it for this user alone, because it names keys and users. The standard streams are not opened by
 /// their paths, which fails if they are sockets, as under journald.
-pub(crate) fn append_to(path: &Path, mode: u32) -> io::Result<File> {
+pub(crate) fn append_to(path: &Path) -> io::Result<File> {
     match path.to_str() {
         Some("/dev/stdout" | "/dev/fd/1" | "/proc/self/fd/1") => duplicate(io::stdout()),
         Some("/dev/stderr" | "/dev/fd/2" | "/proc/self/fd/2") => duplicate(io::stderr()),
-        _ => OpenOptions::new().append(true).create(true).mode(mode).open(path),
+        _ => OpenOptions::new().append(true).create(true).mode(0o600).open(path),
     }
 }
 

@@ -167,7 +167,7 @@ impl LogFile {
 }
 
 fn open(path: &Path) -> io::Result<File> {
-    append_to(path, 0o600)
+    append_to(path)
 }
 
 /// A record as JSON.

@@ -262,7 +262,8 @@ async fn an_error_of_a_stream_is_its_last_object() {
 
 #[tokio::test]
 async fn http2_works_too() {
-    let server = start().await;
+    let access = HttpAccess::new(true, AllowList::All, AllowList::All);
+    let server = start_with(Limits::default(), with_access(access)).await;
     let stream = TcpStream::connect(server.address).await.unwrap();
     let (client, connection) = h2::client::handshake(stream).await.unwrap();
     tokio::spawn(connection);
@@ -325,12 +326,29 @@ async fn origins_and_hosts_can_be_restricted() {
         let own = exchange(&server, &format!("{head}https://ui.example"), b"").await;
         assert!(own.0 == 200 && own.1.contains(allowed), "{own:?}");
         let other = exchange(&server, &format!("{head}https://other.example"), b"").await;
-        assert!(other.0 == 200 && !other.1.contains("access-control"), "{other:?}");
+        assert!(other.0 == 403 && !other.1.contains("access-control"), "{other:?}");
     }
     for (host, code) in [("[::1]:2379", 200), ("other.example", 421), ("member.example.org", 421)] {
         let head = format!("GET /version HTTP/1.1\r\nHost: {host}");
         assert_eq!(exchange(&server, &head, b"").await.0, code, "{host}");
     }
+}
+
+#[tokio::test]
+async fn by_default_a_foreign_web_page_changes_nothing() {
+    let server = start().await;
+    let put = br#"{"key":"aw==","value":"dg=="}"#;
+    let head = |origin| {
+        format!(
+            "POST /v3/kv/put HTTP/1.1\r\nHost: localhost:2379\r\nContent-Length: {}\r\nOrigin: {origin}",
+            put.len()
+        )
+    };
+    let refused = exchange(&server, &head("https://other.example"), put).await;
+    assert_eq!(refused.0, 403, "{refused:?}");
+
+    let own = exchange(&server, &head("http://localhost:2379"), put).await;
+    assert!(own.0 == 200 && format!("{own:?}").contains(r#"revision\":\"2"#), "{own:?}");
 }
 
 #[tokio::test]

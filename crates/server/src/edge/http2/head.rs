@@ -1,5 +1,6 @@
 //! The header fields of a request that the server stores.
 
+use crate::edge::access::Sender;
 use crate::grpc::{self, AuthToken, CallMetadata, Method};
 use driftless_http2::RequestFields;
 
@@ -8,8 +9,7 @@ use driftless_http2::RequestFields;
 pub(super) struct CallHead {
     pub(super) path: Path,
     pub(super) metadata: CallMetadata,
-    /// `origin`, which browsers send.
-    pub(super) origin: Option<Box<str>>,
+    pub(super) sender: Sender,
     /// Whether a gRPC gateway has passed the request on.
     pub(super) is_from_gateway: bool,
 }
@@ -22,7 +22,7 @@ impl CallHead {
             Path::Other(path) => Some(&**path),
         };
         let token = self.metadata.token.as_ref().map(AuthToken::as_str);
-        [path, token, self.origin.as_deref()].into_iter().flatten().map(str::len).sum()
+        [path, token, self.sender.origin.as_deref()].into_iter().flatten().map(str::len).sum()
     }
 }
 
@@ -50,11 +50,9 @@ impl RequestFields for CallHead {
     }
 
     fn add(&mut self, name: &[u8], value: &[u8]) {
-        if name == b"origin" {
-            self.origin = std::str::from_utf8(value).ok().map(Into::into);
-        } else if name == b"grpcgateway-accept" {
+        if name == b"grpcgateway-accept" {
             self.is_from_gateway = true;
-        } else {
+        } else if !self.sender.heed(name, value) {
             self.metadata.heed(name, value);
         }
     }

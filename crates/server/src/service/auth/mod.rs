@@ -279,8 +279,7 @@ impl<B: Backend> Auth<B> {
             Method::UserChangePassword => {
                 let pb::AuthUserChangePasswordRequest { name, password, hashed_password } =
                     decode(message)?;
-                let password =
-                    passwords.changed_hash(password, &hashed_password, connection, call).await?;
+                let password = passwords.hash(password, &hashed_password, connection, call).await?;
                 AuthCommand::ChangePassword { name, password }
             }
             Method::RoleAdd => {

@@ -40,7 +40,7 @@ impl Passwords {
         Self { cost, threads: Admission::new(threads, threads), decoy: Arc::default() }
     }
 
-    /// The hash of a new password. A client can send the hash instead.
+    /// The hash of a new password. A client can send the hash instead. Without both, no password matches the result.
     pub(super) async fn hash(
         &self,
         password: String,
@@ -48,7 +48,10 @@ impl Passwords {
         connection: ConnectionId,
         call: Call,
     ) -> Result<PasswordHash, Status> {
-        if password.is_empty() && !hashed.is_empty() {
+        if password.is_empty() && hashed.is_empty() {
+            return Ok(PasswordHash(String::new()));
+        }
+        if password.is_empty() {
             return self.foreign_hash(hashed).ok_or(INVALID_HASH);
         }
         if password.len() > PASSWORD_BYTES_MAX {
@@ -60,21 +63,6 @@ impl Passwords {
         let hash = hash.await.map_err(|_| call.refusal(driftless::RequestError::TimedOut))?;
         let failed = |error| Status::with(Code::Unknown, format!("bcrypt: {error}"));
         hash.map(PasswordHash).map_err(failed)
-    }
-
-    /// The hash that replaces a user's password. As in etcd, a change to nothing leaves a hash that no
-    /// password matches.
-    pub(super) async fn changed_hash(
-        &self,
-        password: String,
-        hashed: &str,
-        connection: ConnectionId,
-        call: Call,
-    ) -> Result<PasswordHash, Status> {
-        if password.is_empty() && hashed.is_empty() {
-            return Ok(PasswordHash(String::new()));
-        }
-        self.hash(password, hashed, connection, call).await
     }
 
     fn foreign_hash(&self, hashed: &str) -> Option<PasswordHash> {
@@ -93,6 +81,8 @@ impl Passwords {
         connection: ConnectionId,
         call: Call,
     ) -> Result<bool, Status> {
+        // etcd and earlier releases have stored hashes of the empty password.
+        let hash = hash.filter(|_| !password.is_empty());
         let (cost, decoy) = (self.cost, Arc::clone(&self.decoy));
         let verify = move || {
             if let Some(Ok(is_correct)) = hash.map(|hash| bcrypt::verify(&password, &hash.0)) {
@@ -124,6 +114,8 @@ mod tests {
         };
         assert!(verify("secret", Some(&hash)).await);
         assert!(!verify("Secret", Some(&hash)).await && !verify("", None).await);
+        let of_empty = PasswordHash(bcrypt::hash("", 4).unwrap());
+        assert!(!verify("", Some(&of_empty)).await);
         assert_eq!(passwords.hash("x".repeat(73), "", id, call).await, Err(TOO_LONG));
 
         let encoded = STANDARD.encode(&hash.0);

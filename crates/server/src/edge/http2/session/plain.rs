@@ -30,7 +30,7 @@ where
         head: RequestHead<CallHead>,
         is_ended: bool,
     ) {
-        let CallHead { path, metadata, origin, .. } = head.fields;
+        let CallHead { path, metadata, sender, .. } = head.fields;
         let path = match path {
             Path::Method(method) => format!("/{}/{}", method.service(), method.name()).into(),
             Path::Other(path) => path,
@@ -38,9 +38,11 @@ where
         // Without TLS, browsers use only HTTP/1.1, so the host name needs no check here.
         let (target, origin) = if self.limits.operator_only {
             (Target::Operator, None)
+        } else if let Some(page) = self.limits.http.refused_origin(&sender, None) {
+            (Target::Known(page), None)
         } else {
             let access = &self.limits.http;
-            (access.target(head.method, &path), access.allowed_origin(origin.as_deref()))
+            (access.target(head.method, &path), access.allowed_origin(sender.origin.as_deref()))
         };
         let is_head = head.method == HttpMethod::Head;
         let work = match target {
