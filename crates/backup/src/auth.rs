@@ -2,7 +2,7 @@
 //!
 //! The buckets contain everything except the key for tokens of the type `simple`, because etcd has none.
 //! All members that are restored from the same file need the same secret key. So each derives it from
-//! the secrets in the file ([`token_key`]).
+//! the secrets in the file ([`token_key`]). The first start replaces that key before it serves.
 
 use aws_lc_rs::digest::{SHA256, digest};
 use bytes::Bytes;

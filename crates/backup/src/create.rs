@@ -4,7 +4,7 @@ use crate::{Backup, BackupError, auth};
 use driftless::NodeId;
 use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
 use driftless::raft::{Index, Membership, Position, Term};
-use driftless_data_dir::data_dir::{RestoreTarget, successor_id};
+use driftless_data_dir::data_dir::{PendingRenewal, RestoreTarget, RestoredState, successor_id};
 use driftless_data_dir::{ConfigError, InitialCluster, InitialMember, Url};
 use driftless_etcd_files::schema::Member;
 use driftless_kv::{Command, MemberAttributes, MemberIntent, Store};
@@ -19,6 +19,8 @@ pub struct NewCluster {
     kinds: BTreeMap<u64, MemberKind>,
     /// Distinguishes the clusters of two restores of the same state.
     salt: u32,
+    /// Whether the first start raises the revision, so that clients notice the restore.
+    renews_revisions: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +41,7 @@ impl NewCluster {
         advertised: Option<&str>,
     ) -> Result<Self, BackupError> {
         let initial = InitialCluster::for_member(name, initial_cluster, token, advertised)?;
-        Ok(Self { initial, kinds: BTreeMap::new(), salt: 0 })
+        Ok(Self { initial, kinds: BTreeMap::new(), salt: 0, renews_revisions: false })
     }
 
     /// The cluster of the backup, with its IDs and the kinds of its members. `cluster_id` is used if the
@@ -58,7 +60,7 @@ impl NewCluster {
         }
         let kind = |member: &Member| Some((member.id, backup.kind_of(member)?));
         let kinds = backup.members.iter().filter_map(kind).collect();
-        Ok(Self { initial: cluster, kinds, salt: 0 })
+        Ok(Self { initial: cluster, kinds, salt: 0, renews_revisions: false })
     }
 
     /// Gives each member the kind that the member with its name has in the backup.
@@ -79,6 +81,12 @@ impl NewCluster {
         self
     }
 
+    /// Chooses whether the first start raises and compacts the revision. By default, the revisions continue.
+    #[must_use]
+    pub fn renewing_revisions(self, renews_revisions: bool) -> Self {
+        Self { renews_revisions, ..self }
+    }
+
     /// Makes the members refuse those with another label or another revision, also after a rollback to etcd.
     #[must_use]
     pub fn with_label(self, label: &str, revision: i64) -> Self {
@@ -88,6 +96,11 @@ impl NewCluster {
         let restore = u64::from(salt) << 32 | u64::from(digest(format!("{revision} {label}"))) | 1;
         let id = restored_cluster_id(self.id(), restore);
         Self { salt, ..self.with_id(id) }
+    }
+
+    /// Whether the first start raises the revision.
+    pub fn renews_revisions(&self) -> bool {
+        self.renews_revisions
     }
 
     /// The cluster ID.
@@ -127,7 +140,7 @@ impl Backup {
         mut self,
         name: &str,
         cluster: &NewCluster,
-        target: RestoreTarget,
+        mut target: RestoreTarget,
     ) -> Result<(u64, u64), BackupError> {
         let own = cluster.initial.member(name).ok_or_else(|| {
             let (name, members) = (name.to_owned(), cluster.names());
@@ -138,7 +151,16 @@ impl Backup {
         self.prepare(cluster)?;
         let checksum =
             self.store.reader().hash_all().expect("the latest revision is readable").hash;
-        let checksum = checksum ^ u64::from(cluster.salt);
+        // Members that would renew differently, or not at all as in release 0.1.7, must refuse each other.
+        let checksum =
+            checksum ^ u64::from(cluster.salt) ^ (1 + u64::from(cluster.renews_revisions));
+
+        let token_key = self.store.reader().auth().token_key().map(|key| key.0);
+        let restored = Some(RestoredState { revision: self.revision(), token_key });
+        let path = target.directory().to_owned();
+        (PendingRenewal { keeps_revisions: !cluster.renews_revisions, restored }.write(&path))
+            .map_err(|error| BackupError::Write { path, error })?;
+        target.restoring.continue_after(Position::ZERO, self.store.newest_version());
         self.write(own.id, cluster, target, checksum)?;
         Ok((own.id, checksum))
     }

@@ -42,6 +42,16 @@ pub(crate) enum AppCommand {
         #[command(flatten)]
         target: Target,
     },
+    /// Allow a new member or host to join; its log has this command
+    Add {
+        /// The ID of the new member or host, in decimal
+        id: u64,
+        /// Its peer address, such as 10.0.0.4:7000
+        #[arg(value_parser = |text: &str| Ok::<_, String>(text.split_whitespace().collect::<String>()))]
+        address: String,
+        #[command(flatten)]
+        directory: Directory,
+    },
     /// Remove a member or a drained host permanently, unless the cluster would lose its quorum
     Remove(MemberArguments),
     /// Prepare the empty data directory of a member that lost its disk
@@ -209,6 +219,9 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
         AppCommand::Metrics(target) => target.send(Request::Metrics, ask),
         AppCommand::MoveLeader { member, target } => {
             target.send(Request::MoveLeader(&member.id), ask)
+        }
+        AppCommand::Add { id, address, directory } => {
+            ask(&directory.data_dir, Request::Add(*id, address))
         }
         AppCommand::Remove(it) => ask(&it.directory.data_dir, Request::Remove(&it.member.id)),
         AppCommand::Readmit(it) => ask(&it.directory.data_dir, Request::Readmit(&it.member.id)),

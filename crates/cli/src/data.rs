@@ -1,9 +1,10 @@
 //! `driftless data`: sets the data of a stopped member aside, and puts it back.
 
-use crate::failure::Failure;
+use crate::failure::{Context as _, Failure};
 use crate::output::print;
 use crate::owner::KeepOwner;
 use clap::{Args, Subcommand};
+use driftless::internal::keep_cluster;
 use driftless_data_dir::data_dir::{Outcome, Refusal, Replacement};
 use std::path::{Path, PathBuf};
 
@@ -32,6 +33,19 @@ changes nothing on a member that the restore has not reached.
 Example:
   driftless data undo 2026-12-21 --data-dir /var/lib/driftless")]
     Undo(DataArguments),
+    /// Let a member start that an earlier cluster has stopped, because you have reset the cluster on purpose
+    #[command(after_help = "\
+A member that starts alone on an empty disk stops if a member of an earlier cluster calls it. After this
+command, it serves its own data, and refuses those members. It works for `driftless serve` and for
+applications of the library.
+
+Example:
+  driftless data keep-cluster --data-dir /var/lib/driftless")]
+    KeepCluster {
+        /// The data directory of the member
+        #[arg(long, value_name = "DIR")]
+        data_dir: PathBuf,
+    },
 }
 
 #[derive(Args)]
@@ -49,14 +63,26 @@ pub(crate) struct DataArguments {
 
 /// Runs `driftless data`.
 pub(crate) fn run(command: &DataCommand) -> Result<(), Failure> {
-    let (DataCommand::SetAside(arguments) | DataCommand::Undo(arguments)) = command;
+    let (arguments, change): (_, fn(&DataArguments) -> _) = match command {
+        DataCommand::SetAside(arguments) => (arguments, set_aside),
+        DataCommand::Undo(arguments) => (arguments, undo),
+        DataCommand::KeepCluster { data_dir } => return keep(data_dir),
+    };
     let DataArguments { data_dir, wal_dir, .. } = arguments;
     let _owner = KeepOwner::of(data_dir, wal_dir.as_deref());
-    let text = match command {
-        DataCommand::SetAside(_) => set_aside(arguments),
-        DataCommand::Undo(_) => undo(arguments),
-    };
-    print(&text.map_err(|error| failure(data_dir, &error))?)
+    print(&change(arguments).map_err(|error| failure(data_dir, &error))?)
+}
+
+fn keep(data_dir: &Path) -> Result<(), Failure> {
+    let shown = data_dir.display();
+    if !keep_cluster(data_dir).context(format!("cannot change {shown}"))? {
+        return Err(Failure::new(format!(
+            "no earlier cluster has stopped a member in {shown}, so nothing was changed: check --data-dir"
+        )));
+    }
+    print(
+        "The member keeps its cluster. Start it again, and stop the members of the earlier cluster.\n",
+    )
 }
 
 fn set_aside(arguments: &DataArguments) -> Result<String, Refusal> {

@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
-use driftless::{RecoverError, Recovered, recover};
+use driftless::{RecoverError, Recovered};
 use driftless_data_dir::data_dir::DataDir;
 use serde_json::json;
 use std::path::PathBuf;
@@ -20,7 +20,8 @@ that directory only. Never start the other members again: run `driftless data se
 them, and add them with `driftless member add`.
 
 Acknowledged writes that had not reached this member are lost. Writes that it had stored but that
-were never acknowledged may appear. docs/operators/recovery.md explains all steps.
+were never acknowledged may appear. The next start raises the revision, so that watchers and caches list
+again. docs/operators/recovery.md explains all steps.
 
 Example:
   driftless recover ./driftless-data/n3")]
@@ -30,6 +31,9 @@ pub(crate) struct RecoverArguments {
     /// The --wal-dir of the member, if its log was moved or copied since its last start
     #[arg(long, value_name = "DIR")]
     wal_dir: Option<PathBuf>,
+    /// Continue with the next revision. Clients that have seen lost revisions can then miss changes
+    #[arg(long)]
+    keep_revisions: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -41,11 +45,13 @@ pub(crate) fn run(arguments: &RecoverArguments) -> Result<(), Failure> {
     let _owner = KeepOwner::of(&arguments.dir, None);
     DataDir::prepare_recovery(&arguments.dir, arguments.wal_dir.as_deref())
         .map_err(|refusal| Failure::new(format!("{shown}: nothing was changed: {refusal}")))?;
-    let recovered = recover(&arguments.dir).map_err(|error| match error {
-        RecoverError::Open { .. } => Failure::new(format!("nothing was changed: {error}")),
-        RecoverError::Write(_) => Failure::new(format!("{shown}: {error}")),
-        error => Failure::new(format!("{shown}: nothing was changed: {error}")),
-    })?;
+    let recovered = DataDir::recover(&arguments.dir, arguments.keep_revisions).map_err(
+        |error| match error {
+            RecoverError::Open { .. } => Failure::new(format!("nothing was changed: {error}")),
+            RecoverError::Write(_) => Failure::new(format!("{shown}: {error}")),
+            error => Failure::new(format!("{shown}: nothing was changed: {error}")),
+        },
+    )?;
     if arguments.json {
         return print_json(&as_json(&recovered));
     }

@@ -1,7 +1,9 @@
 //! Checks the log in a data directory without changing it, while the member is stopped.
 
 use driftless::internal::RealDisk;
-use driftless_node::log::{Disk, DiskFile, Log, OpenError, VerifyReport, verify};
+use driftless::raft::Membership;
+use driftless_node::codec::BootstrapId;
+use driftless_node::log::{Disk, DiskFile, Identity, Log, OpenError, VerifyReport, verify};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::io;
@@ -50,6 +52,15 @@ pub(crate) fn problem_of_log_in(files: &Path, folder: &Path) -> Option<String> {
 pub(crate) fn cluster_of(files: &Path) -> Option<u64> {
     let disk = ReadOnly { directory: files.to_owned(), log: files.to_owned(), _lock: None };
     Some(Log::owner(&disk).ok()??.cluster_id)
+}
+
+/// Whether the node with these files was the only member when its cluster was bootstrapped or recovered.
+pub(crate) fn has_founded_alone(files: &Path) -> bool {
+    let disk = ReadOnly { directory: files.to_owned(), log: files.to_owned(), _lock: None };
+    Log::identity(&disk).is_ok_and(|Identity { node_id, cluster, .. }| {
+        cluster.founding.is_complete()
+            && !cluster.founding.differs_from(BootstrapId::by(&Membership::of([node_id])))
+    })
 }
 
 /// A data directory that is only read.

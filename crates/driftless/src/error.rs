@@ -64,6 +64,17 @@ pub enum StartError {
         #[source]
         error: OpenError,
     },
+    /// An earlier start has ended with [`StopReason::SecondCluster`].
+    #[error(
+        "{0}: this member has started a new cluster on an empty disk, and a member of an earlier cluster has called \
+         it. To return to that cluster, move this directory aside, and start this member as a replacement for a lost \
+         disk. If you have reset the cluster on purpose, run `driftless data keep-cluster --data-dir {0}`",
+        directory.display()
+    )]
+    SecondCluster {
+        /// The data directory.
+        directory: PathBuf,
+    },
     /// The node refused its options or its data.
     #[error("{0}")]
     Node(driftless_node::StartError),

@@ -219,6 +219,7 @@ pub mod internal {
     pub use crate::storage::disk::{RealDisk, RealFile};
     pub use crate::storage::owner_of;
     pub use crate::storage::restore::Restoring;
+    pub use crate::storage::second_cluster::keep_cluster;
     pub use crate::storage::whole_file::write_durably;
     pub use crate::system::bind_unix;
     pub use driftless_node::Wait;

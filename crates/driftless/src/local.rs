@@ -170,6 +170,8 @@ impl<M: StateMachine> LocalCluster<M> {
         options.raft.election_timeout_us = 200_000;
         options.raft.election_jitter_us = 100_000;
         options.raft.heartbeat_interval_us = 30_000;
+        options.first_listen_us = 0;
+        options.allows_joins = true;
         options
     }
 

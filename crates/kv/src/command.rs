@@ -7,6 +7,7 @@
 use crate::alarm::Alarm;
 use crate::auth::AuthCommand;
 use crate::lease::LeaseCommand;
+use crate::renewal::Renewal;
 use crate::standby::StandbyCommand;
 use bytes::Bytes;
 
@@ -277,6 +278,8 @@ pub enum Command {
         /// Whether it is raised afterwards.
         is_raised: bool,
     },
+    /// Renews the revisions and the key for tokens. It needs [`RENEWAL_VERSION`](crate::RENEWAL_VERSION).
+    Renew(Renewal),
 }
 
 impl Command {

@@ -10,6 +10,7 @@ use crate::command::{
 };
 use crate::encoding::{DecodeError, Decoder, Encoder};
 use crate::lease::LeaseCommand;
+use crate::renewal::Renewal;
 use crate::standby::{self, StandbyCommand};
 use bytes::Bytes;
 
@@ -26,6 +27,7 @@ const COMPACT: u8 = 4;
 const PUBLISH: u8 = 32;
 const DECLARE: u8 = 33;
 const ALARM: u8 = 34;
+const RENEW: u8 = 35;
 /// Only within transactions.
 const RANGE: u8 = 5;
 
@@ -69,6 +71,10 @@ impl Command {
                     MemberIntent::Learner => 2,
                     MemberIntent::Gone => 3,
                 });
+            }
+            Self::Renew(renewal) => {
+                out.u8(RENEW);
+                renewal.encode(&mut out);
             }
             Self::Lease(lease) => lease.encode(&mut out),
             Self::Auth(auth) => auth.encode(&mut out),
@@ -117,6 +123,7 @@ impl Command {
                 Self::Declare { id, intent }
             }
             ALARM => Self::Alarm { alarm: Alarm::decode(&mut input)?, is_raised: input.bool()? },
+            RENEW => Self::Renew(Renewal::decode(&mut input)?),
             kind if auth::KINDS.contains(&kind) => {
                 Self::Auth(AuthCommand::decode(kind, &mut input)?)
             }
@@ -135,7 +142,7 @@ impl Command {
             Self::DeleteRange(delete) => delete.key.len() + delete.range_end.len() + 16,
             Self::Txn(txn) => txn_size_hint(txn),
             Self::Compact(_) | Self::Declare { .. } | Self::Alarm { .. } => 16,
-            Self::Publish(_) | Self::Auth(_) => 128,
+            Self::Publish(_) | Self::Auth(_) | Self::Renew(_) => 128,
             Self::Lease(lease) => lease.size_hint(),
             Self::Standby(standby) => standby.size_hint(),
         }

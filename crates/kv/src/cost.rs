@@ -88,6 +88,7 @@ impl<'a> Budget<'a> {
             Command::Lease(LeaseCommand::Grant { .. } | LeaseCommand::TakeOver { .. })
             | Command::Compact(_)
             | Command::Publish(_)
+            | Command::Renew(_)
             | Command::Alarm { .. }
             | Command::Declare { .. } => self.spend(1),
             // They are rare, and can copy all users or remove all keys.

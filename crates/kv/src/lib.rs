@@ -68,7 +68,9 @@ mod range;
 mod range_cursor;
 mod range_parts;
 mod reader;
+mod renewal;
 mod reply;
+mod response_space;
 mod restore;
 mod shared;
 mod snapshot;
@@ -88,11 +90,12 @@ pub use key_value::{Event, EventKind, KeyValue};
 pub use machine::Store;
 pub use pinned_range::{Interrupted, KeysPart, PinnedRange, release_ranges};
 pub use reader::{Reader, Size, StateHash};
+pub use renewal::{RENEWAL_VERSION, Renewal};
 pub use reply::{
     ApplyError, CompactionResponse, DeleteRangeResponse, PutResponse, RangeResponse, ReadError,
     Reply, Response, ResponseOp, TxnResponse,
 };
-pub use watch::{Compacted, Events, Follower, RevisionEvents};
+pub use watch::{Compacted, Events, Follower, RevisionEvents, RevisionParts};
 
 // For the server and its backups.
 pub use {

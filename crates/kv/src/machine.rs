@@ -40,8 +40,8 @@ enum Pace {
 }
 
 /// The newest version of the commands and their effects. Version 1 added leases, version 2
-/// authentication, version 3 standby clusters, version 4 alarms.
-const VERSION: u32 = 4;
+/// authentication, version 3 standby clusters, version 4 alarms, version 5 the renewal after a restore.
+const VERSION: u32 = 5;
 
 /// Measures batches. The store has no clock of its own.
 struct BatchTimer {
@@ -55,6 +55,8 @@ pub struct Store {
     batch_timer: Option<BatchTimer>,
     /// The size of the readable records after the last batch. It can be read without the lock.
     record_bytes: AtomicU64,
+    /// The commands of the next batch whose clients wait at this member. `None`: all.
+    awaited: Option<Vec<usize>>,
 }
 
 impl Store {
@@ -70,13 +72,13 @@ impl Store {
     /// maximum. For tests: small segments are released more often.
     pub fn with_segment_bytes(segment_bytes: usize) -> Self {
         let shared = Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes));
-        Self { shared, batch_timer: None, record_bytes: AtomicU64::new(0) }
+        Self { shared, batch_timer: None, record_bytes: AtomicU64::new(0), awaited: None }
     }
 
     pub(crate) fn from_state(state: StoreState) -> Self {
         let record_bytes = AtomicU64::new(state.versioned.arena.bytes().1 as u64);
         let shared = Arc::new(Shared::new(state, SEGMENT_BYTES));
-        Self { shared, batch_timer: None, record_bytes }
+        Self { shared, batch_timer: None, record_bytes, awaited: None }
     }
 
     /// Calls `hook` after each batch, with its duration by `clock` and the number of its commands.
@@ -156,6 +158,7 @@ impl Store {
     ) -> Vec<Bytes> {
         let timed = self.batch_timer.as_ref().map(|timer| (timer, (timer.clock)()));
         let mut replies = Vec::with_capacity(commands.len());
+        let mut awaited = self.awaited.as_ref().map(|commands| commands.iter().peekable());
         let revision_before = state.revision;
         let written_before = state.written;
         let lease_commands_before = state.leases.commands;
@@ -166,7 +169,8 @@ impl Store {
                 self.shared.publish_revision(&state);
                 RwLockWriteGuard::bump(&mut state);
             }
-            replies.push(apply(&mut state, command).encode());
+            let is_awaited = awaited.as_mut().is_none_or(|it| it.next_if_eq(&&n).is_some());
+            replies.push(apply(&mut state, command, is_awaited));
             if std::mem::take(&mut state.is_cleared) {
                 self.shared.generation.fetch_add(1, Ordering::Release);
             }
@@ -228,6 +232,10 @@ impl StateMachine for Store {
             self.shared.long_batch_steps.fetch_or(1, Ordering::Relaxed);
         }
         replies
+    }
+
+    fn use_awaited(&mut self, commands: Vec<usize>) {
+        self.awaited = Some(commands);
     }
 
     fn newest_version(&self) -> u32 {

@@ -93,7 +93,7 @@ impl StoreState {
             // Members compact automatically. The server checks the user of a client that compacts.
             Command::Compact(_) => Ok(()),
             // Only members propose these.
-            Command::Publish(_) | Command::Declare { .. } => Ok(()),
+            Command::Publish(_) | Command::Declare { .. } | Command::Renew(_) => Ok(()),
         }
     }
 }

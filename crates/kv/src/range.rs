@@ -7,43 +7,18 @@
 use crate::command::{RangeRequest, SortOrder, SortTarget};
 use crate::key_value::{KeyValue, RangeEnd};
 use crate::reply::{RangeResponse, ReadError};
+use crate::response_space::{ListSize, ResponseSpace};
+use crate::store::arena::Location;
 use crate::store::index::Entry;
 use crate::store::record::Record;
 use crate::store::{At, Copier, StoreState};
+use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 /// Approximate number of keys in a step.
 pub(crate) const STEP_KEYS: usize = 512;
 /// Approximate number of bytes copied in a step.
 const STEP_BYTES: usize = 256 << 10;
-
-/// How much the ranges of a transaction may still return. A small transaction can read a large value any
-/// number of times, and every member builds the response.
-#[derive(Debug)]
-pub(crate) struct ResponseSpace {
-    bytes: usize,
-    pub(crate) is_exceeded: bool,
-}
-
-impl ResponseSpace {
-    pub(crate) fn new(bytes: usize) -> Self {
-        Self { bytes, is_exceeded: false }
-    }
-
-    /// Takes the space of the response of `read`. The result is empty if there is not enough.
-    pub(crate) fn read(&mut self, read: impl FnOnce() -> RangeResponse) -> RangeResponse {
-        if !self.is_exceeded {
-            let response = read();
-            let bytes = |kv: &KeyValue| size_of::<KeyValue>() + kv.key.len() + kv.value.len();
-            if let Some(left) = self.bytes.checked_sub(response.kvs.iter().map(bytes).sum()) {
-                self.bytes = left;
-                return response;
-            }
-        }
-        self.is_exceeded = true;
-        RangeResponse::default()
-    }
-}
 
 impl StoreState {
     /// The revision to read, if it is readable. 0 or less: the latest.
@@ -59,9 +34,28 @@ impl StoreState {
         }
     }
 
-    /// Executes a range request of a transaction in a single step. Its revision must be readable.
-    pub(crate) fn range(&self, request: &RangeRequest, header_revision: i64) -> RangeResponse {
+    /// Executes a range request of a transaction in a single step. Its revision must be readable. The result is empty if
+    /// `space` has no use for it.
+    pub(crate) fn range(
+        &self,
+        request: &RangeRequest,
+        header_revision: i64,
+        space: &mut ResponseSpace,
+    ) -> RangeResponse {
         let at = if request.revision > 0 { At::Revision(request.revision) } else { At::Latest };
+        if space.is_exceeded() {
+            return RangeResponse::default();
+        }
+        let size = Scan::new(request).measure(self, at);
+        if !space.add_range(size) {
+            return RangeResponse::default();
+        }
+        let response = self.range_at(request, at, header_revision);
+        debug_assert_eq!(size, ListSize::of_copies(&response.kvs));
+        response
+    }
+
+    fn range_at(&self, request: &RangeRequest, at: At, header_revision: i64) -> RangeResponse {
         if request.range_end.is_empty() {
             return self.range_point(request, at, header_revision);
         }
@@ -161,6 +155,49 @@ impl<'a> Scan<'a> {
             },
         );
         result
+    }
+
+    /// The size of the response, or any size beyond the limit of responses. No key or value is copied.
+    pub(crate) fn measure(&self, state: &StoreState, at: At) -> ListSize {
+        let (arena, request) = (&state.versioned.arena, self.request);
+        let limit =
+            usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+        let sort = self.sort.filter(|_| limit != usize::MAX);
+        let keep_first = |candidates: &mut Vec<Location>| {
+            if let Some(sort) = sort {
+                candidates
+                    .sort_by(|a, b| compare_records(sort, &arena.record(*a), &arena.record(*b)));
+                candidates.truncate(limit);
+            }
+        };
+
+        // Only a sorted response with a limit depends on the later keys.
+        let mut size = ListSize::default();
+        let mut candidates = Vec::new();
+        let mut found = 0;
+        self.preview(state, at, |entry| {
+            let visible = state.versioned.visible(entry, at);
+            let Some(location) = visible.filter(|it| matches_filters(request, &arena.record(*it)))
+            else {
+                return Some(());
+            };
+            found += 1;
+            if sort.is_some() {
+                candidates.push(location);
+            } else if found <= limit {
+                size += ListSize::of(&arena.record(location), !request.keys_only);
+            }
+            if candidates.len() > limit.saturating_mul(2).saturating_add(STEP_KEYS) {
+                keep_first(&mut candidates);
+            }
+            (found < self.wanted && !size.exceeds_limit()).then_some(())
+        });
+
+        keep_first(&mut candidates);
+        for location in candidates {
+            size += ListSize::of(&arena.record(location), !request.keys_only);
+        }
+        size
     }
 
     /// The limit, if the scan must find the first keys in another order among all of the range.
@@ -284,8 +321,11 @@ impl<'a> Scan<'a> {
     pub(crate) fn end_step(&mut self) {
         self.collect();
         let Ok(limit) = usize::try_from(self.request.limit) else { return };
-        if limit > 0 && self.sort.is_some() && self.kvs.len() > (limit + 1).saturating_mul(2) + 512
-        {
+        if limit == 0 || self.sort.is_none() {
+            return;
+        }
+        let surplus = self.kvs.get((limit + 1).saturating_mul(2)..).unwrap_or_default();
+        if surplus.len() > STEP_KEYS || ListSize::of_copies(surplus).bytes() > STEP_BYTES {
             self.sort();
             self.kvs.truncate(limit + 1);
         }
@@ -322,6 +362,24 @@ impl<'a> Scan<'a> {
         }
         RangeResponse { revision: header_revision, kvs: self.kvs, more, count: self.count as i64 }
     }
+}
+
+/// The order of [`Scan::sort`], for versions that have not been copied.
+fn compare_records(
+    (target, order): (SortTarget, SortOrder),
+    a: &Record<'_>,
+    b: &Record<'_>,
+) -> Ordering {
+    let ascending = match target {
+        SortTarget::Key => a.key.cmp(b.key),
+        SortTarget::Version => a.version.cmp(&b.version),
+        SortTarget::Create => a.create_revision.cmp(&b.create_revision),
+        SortTarget::Mod => a.main.cmp(&b.main),
+        SortTarget::Value => {
+            a.value.unwrap_or_default().load().cmp(&b.value.unwrap_or_default().load())
+        }
+    };
+    if order == SortOrder::Descend { ascending.reverse() } else { ascending }
 }
 
 fn is_filtered(request: &RangeRequest) -> bool {

@@ -4,6 +4,7 @@ mod auth;
 mod eviction;
 mod hash;
 mod leases;
+mod previous;
 
 pub use hash::StateHash;
 
@@ -12,7 +13,7 @@ use crate::apply::Reads;
 use crate::auth::Caller;
 use crate::command::{MemberAttributes, RangeRequest, TxnRequest};
 use crate::cost::{self, Budget};
-use crate::key_value::{Event, KeyValue, RangeEnd};
+use crate::key_value::RangeEnd;
 use crate::point::PointResponse;
 use crate::range::Scan;
 use crate::range_parts::RangeParts;
@@ -20,9 +21,9 @@ use crate::reply::{RangeResponse, ReadError, TxnResponse};
 use crate::shared::{LOCK_TIMEOUT, Pin, RevisionHook, Shared};
 use crate::standby::StandbyStatus;
 use crate::store::value::Value;
-use crate::store::{At, Copier, StoreState, read_at};
+use crate::store::{At, StoreState, read_at};
 use crate::unloaded::Unloaded;
-use crate::watch::{self, Compacted, CopiedEvents, Events, Follower};
+use crate::watch::{self, Compacted, CopiedEvents, Events, Follower, RevisionParts};
 use parking_lot::RwLockReadGuard;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -232,8 +233,14 @@ impl Reader {
                 Err(error) => return Some(Err(error)),
             };
             let (now, pin) = (state.revision, self.shared.pin(&state, state.compact_revision));
-            let response = reads.run(|range| {
+            let response = reads.run(|range, space| {
                 let at = if range.revision > 0 { range.revision } else { now };
+                if space.is_exceeded()
+                    || pin.is_outdated()
+                    || !space.add_range(Scan::new(range).measure(&state, read_at(&state, at)))
+                {
+                    return RangeResponse::default();
+                }
                 let scan = scan_in_steps(&mut state, &pin, range, at, proceed);
                 let finish = || scan.map(|scan| scan.finish(now)).unwrap_or_default();
                 RwLockReadGuard::unlocked_fair(&mut state, finish)
@@ -254,7 +261,11 @@ impl Reader {
         let state = self.shared.state.read();
         Budget::new(&state).txn(txn)?;
         let reads = self.decide(&state, txn)?;
-        Some(reads.and_then(|reads| reads.run(|range| state.range(range, state.revision))))
+        Some(
+            reads.and_then(|reads| {
+                reads.run(|range, space| state.range(range, state.revision, space))
+            }),
+        )
     }
 
     /// The number of batches that the store has declined in
@@ -331,7 +342,7 @@ impl Reader {
     }
 
     /// The events from `from_revision` on. Returns complete revisions in order: at least one
-    /// if there is any, and at most `revisions_max` or about `bytes_max` of keys and values.
+    /// if there is any that is not too large, and at most `revisions_max` or about `bytes_max` of keys and values.
     ///
     /// The caller must check that its user may read the keys ([`Reader::check_range`]).
     ///
@@ -373,51 +384,14 @@ impl Reader {
         watch::range_events(&state, key, end, from_revision, bytes_max).map(Unloaded::from)
     }
 
+    /// Reads the events of one range in a `revision` that is [too large](Events::is_next_too_large) to be read at once.
+    pub fn revision_parts(&self, revision: i64) -> RevisionParts {
+        RevisionParts::new(&self.shared, revision)
+    }
+
     /// Reads all events from the current revision on.
     pub fn follow(&self) -> Follower {
         Follower::new(&self.shared)
-    }
-
-    /// The key before an event, at the previous revision. `None` if the event created the key,
-    /// or if that revision was compacted.
-    pub fn prev_kv(&self, event: &Event) -> Option<KeyValue> {
-        self.prev_kvs_unloaded([event]).load().pop().flatten()
-    }
-
-    /// Reads [`Self::prev_kv`] for several events, without waiting for evicted values.
-    pub(crate) fn prev_kvs_unloaded<'a>(
-        &self,
-        events: impl IntoIterator<Item = &'a Event>,
-    ) -> Unloaded<Vec<Option<KeyValue>>> {
-        self.prev_kvs_within(events, usize::MAX)
-    }
-
-    /// Like `prev_kvs_unloaded`, but takes no further event once it has copied `bytes_max`.
-    pub fn prev_kvs_within<'a>(
-        &self,
-        events: impl IntoIterator<Item = &'a Event>,
-        bytes_max: usize,
-    ) -> Unloaded<Vec<Option<KeyValue>>> {
-        let copy = |event: &Event, copier: &mut Copier| {
-            let state = self.shared.state.read();
-            let before = event.kv.mod_revision - 1;
-            if before < state.compact_revision.max(1) || before > state.revision {
-                return false;
-            }
-            let record = state.get(&event.kv.key, At::Revision(before));
-            record.inspect(|record| copier.push(record, true)).is_some()
-        };
-        let (mut copier, mut found) = (Copier::default(), Vec::new());
-        for event in events {
-            found.push(!event.is_create() && copy(event, &mut copier));
-            if copier.bytes() >= bytes_max {
-                break;
-            }
-        }
-        Unloaded::new(copier, |kvs| {
-            let mut kvs = kvs.into_iter();
-            found.into_iter().map(|is_found| if is_found { kvs.next() } else { None }).collect()
-        })
     }
 
     /// See [`crate::Store::on_revision`].

@@ -2,18 +2,25 @@
 
 use crate::key_value::{Event, EventKind, RangeEnd};
 use crate::shared::{Pin, Shared};
+use crate::store::arena::Cursor;
 use crate::store::index::Entry;
 use crate::store::record::Record;
-use crate::store::{Copier, StoreState};
+use crate::store::{At, Copier, StoreState};
 use crate::unloaded::Unloaded;
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// A call for the events of a range reads about this many records or keys at most.
 const STEP_RECORDS: usize = 4096;
+
+/// The most memory for the events of one revision, and again for their previous versions. Only a deletion can exceed it.
+pub(crate) const REVISION_BYTES_MAX: usize = 64 << 20;
+/// The approximate memory that an event takes on its way to a watcher, apart from its key and value.
+const EVENT_BYTES: usize = 640;
 
 /// All changes of one revision, in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +38,8 @@ pub struct Events {
     pub revisions: Vec<Arc<RevisionEvents>>,
     /// The revision from which to continue.
     pub next_revision: i64,
+    /// Whether the events of that revision can be read only [in parts](crate::Reader::revision_parts).
+    pub is_next_too_large: bool,
 }
 
 /// The requested events have been compacted.
@@ -65,7 +74,7 @@ impl Follower {
         self.next_revision
     }
 
-    /// The next events, like [`crate::Reader::events`]. If they were removed, it continues
+    /// The next events, like [`crate::Reader::events`]. If they were removed, or are too large, it fails, and continues
     /// from the current revision.
     pub fn read(&mut self, revisions_max: usize, bytes_max: usize) -> Result<Events, Compacted> {
         self.read_unloaded(revisions_max, bytes_max).map(Unloaded::load)
@@ -86,6 +95,14 @@ impl Follower {
         } else {
             Ok(events_left(&state, self.next_revision, revisions_max, bytes_max))
         };
+        let read = read.and_then(|events| {
+            let is_stuck = events.is_next_too_large && events.heads.is_empty();
+            if is_stuck {
+                Err(Compacted { compact_revision: events.next_revision + 1 })
+            } else {
+                Ok(events)
+            }
+        });
         self.next_revision = match &read {
             Ok(events) => events.next_revision,
             Err(_) => state.revision + 1,
@@ -108,6 +125,66 @@ impl fmt::Debug for Follower {
         f.debug_struct("Follower")
             .field("next_revision", &self.next_revision)
             .finish_non_exhaustive()
+    }
+}
+
+/// Reads one revision in parts. It does not keep that revision from being compacted.
+pub struct RevisionParts {
+    shared: Arc<Shared>,
+    generation: i64,
+    revision: i64,
+    /// The next record. `None` after the last part.
+    cursor: Option<Cursor>,
+}
+
+impl RevisionParts {
+    pub(crate) fn new(shared: &Arc<Shared>, revision: i64) -> Self {
+        let state = shared.state.read();
+        let generation = shared.generation.load(Ordering::Acquire);
+        let cursor = Some(state.versioned.arena.seek(revision));
+        Self { shared: Arc::clone(shared), generation, revision, cursor }
+    }
+
+    /// The next events of a range, which may be none. They have about `bytes_max` with their previous versions.
+    /// `None` after the last part.
+    pub fn next_part(
+        &mut self,
+        key: &[u8],
+        range_end: &[u8],
+        bytes_max: usize,
+    ) -> Result<Option<Unloaded<Events>>, Compacted> {
+        let Some(mut cursor) = self.cursor.take() else { return Ok(None) };
+        let state = self.shared.state.read();
+        check_compacted(&state, self.revision)?;
+        if self.shared.generation.load(Ordering::Acquire) != self.generation {
+            return Err(Compacted { compact_revision: self.revision + 1 });
+        }
+
+        let end = RangeEnd::from_range_end(range_end);
+        let mut events = CopiedEvents::none(self.revision);
+        let (mut records, mut bytes) = (0, 0);
+        while let Some((_, record, next)) = state.versioned.arena.log_record(cursor)
+            && record.main == self.revision
+        {
+            if records == STEP_RECORDS || bytes >= bytes_max {
+                self.cursor = Some(cursor);
+                break;
+            }
+            if end.contains(key, record.key) {
+                let previous = state.get(record.key, At::Revision(self.revision - 1));
+                bytes += record.payload_bytes() + previous.map_or(0, |it| it.payload_bytes());
+                events.push(&record);
+            }
+            records += 1;
+            cursor = next;
+        }
+        Ok(Some(events.into()))
+    }
+}
+
+impl fmt::Debug for RevisionParts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RevisionParts").field("revision", &self.revision).finish_non_exhaustive()
     }
 }
 
@@ -198,12 +275,21 @@ pub(crate) fn range_events(
 pub(crate) struct CopiedEvents {
     heads: Vec<(i64, Vec<EventKind>)>,
     copier: Copier,
+    /// The size of the copies when the last revision began.
+    bytes_before: usize,
     next_revision: i64,
+    is_next_too_large: bool,
 }
 
 impl CopiedEvents {
     pub(crate) fn none(next_revision: i64) -> Self {
-        Self { heads: Vec::new(), copier: Copier::default(), next_revision }
+        Self {
+            heads: Vec::new(),
+            copier: Copier::default(),
+            bytes_before: 0,
+            next_revision,
+            is_next_too_large: false,
+        }
     }
 
     fn last_revision(&self) -> Option<i64> {
@@ -217,18 +303,33 @@ impl CopiedEvents {
         revisions_max: usize,
         bytes_max: usize,
     ) -> ControlFlow<()> {
-        let kind = if record.value.is_some() { EventKind::Put } else { EventKind::Delete };
         let is_full = self.heads.len() >= revisions_max || self.copier.bytes() >= bytes_max;
-        match self.heads.last_mut() {
-            Some((revision, kinds)) if *revision == record.main => kinds.push(kind),
-            Some(_) if is_full => {
-                self.next_revision = record.main;
-                return ControlFlow::Break(());
-            }
-            _ => self.heads.push((record.main, vec![kind])),
+        if is_full && self.last_revision().is_some_and(|last| last != record.main) {
+            self.next_revision = record.main;
+            return ControlFlow::Break(());
+        }
+
+        let count = self.push(record);
+        let bytes = count * EVENT_BYTES + self.copier.bytes() - self.bytes_before;
+        if record.value.is_none() && bytes > REVISION_BYTES_MAX.max(bytes_max) {
+            // The copies without a head are ignored.
+            self.heads.pop();
+            (self.next_revision, self.is_next_too_large) = (record.main, true);
+            return ControlFlow::Break(());
+        }
+        ControlFlow::Continue(())
+    }
+
+    /// Adds the next record. Returns the number of events of its revision so far.
+    fn push(&mut self, record: &Record<'_>) -> usize {
+        if self.last_revision() != Some(record.main) {
+            self.heads.push((record.main, Vec::with_capacity(1)));
+            self.bytes_before = self.copier.bytes();
         }
         self.copier.push(record, true);
-        ControlFlow::Continue(())
+        let (_, kinds) = self.heads.last_mut().expect("the revision has a head");
+        kinds.push(if record.value.is_some() { EventKind::Put } else { EventKind::Delete });
+        kinds.len()
     }
 
     /// Adds the versions of these keys from a revision on, in the order in which they were written.
@@ -250,14 +351,16 @@ impl CopiedEvents {
 }
 
 impl From<CopiedEvents> for Unloaded<Events> {
-    fn from(CopiedEvents { heads, copier, next_revision }: CopiedEvents) -> Self {
+    fn from(
+        CopiedEvents { heads, copier, next_revision, is_next_too_large, .. }: CopiedEvents,
+    ) -> Self {
         Self::new(copier, move |kvs| {
             let mut kvs = kvs.into_iter();
             let revisions = heads.into_iter().map(|(revision, kinds)| {
                 let events = kinds.into_iter().zip(&mut kvs).map(|(kind, kv)| Event { kind, kv });
                 Arc::new(RevisionEvents { revision, events: events.collect() })
             });
-            Events { revisions: revisions.collect(), next_revision }
+            Events { revisions: revisions.collect(), next_revision, is_next_too_large }
         })
     }
 }

@@ -108,6 +108,13 @@ impl<D: Disk> Log<D> {
         Ok(Opened { log, identity, groups })
     }
 
+    /// The identity on `disk`, with the facts about its cluster that can be read without opening the log.
+    pub fn identity(disk: &D) -> Result<Identity, OpenError> {
+        let mut identity = find_identity(disk)?;
+        identity.cluster = cluster::read(disk)?;
+        Ok(identity)
+    }
+
     /// The owner of the log on `disk`, if there is one.
     pub fn owner(disk: &D) -> Result<Option<Owner>, OpenError> {
         match find_identity(disk) {

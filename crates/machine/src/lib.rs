@@ -11,6 +11,9 @@
 use bytes::Bytes;
 use std::time::Duration;
 
+/// A longer reply is not stored for retries. A retry then learns only that its command was applied.
+pub const KEPT_REPLY_BYTES_MAX: usize = 64 << 10;
+
 /// The position of a log entry that a state machine has applied.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AppliedPosition {
@@ -258,6 +261,13 @@ pub trait StateMachine: Send + 'static {
     /// state machine in memory can thus limit the memory of large replies. One with a disk must not.
     fn use_reply_limit(&mut self, bytes_max: usize) {
         let _ = bytes_max;
+    }
+
+    /// Only these commands of the next batch, in ascending order, have their callers at this member. Of the other
+    /// replies, the member keeps those up to [`KEPT_REPLY_BYTES_MAX`] for retries, and drops the longer ones. So any
+    /// bytes of a greater length can stand for a long reply that no caller awaits.
+    fn use_awaited(&mut self, commands: Vec<usize>) {
+        let _ = commands;
     }
 
     /// The member runs in a test, so the state machine may make slow checks. It reports their findings

@@ -102,7 +102,7 @@ impl ServeError {
             ),
             Self::Origin(error) => !matches!(error, OriginError::NotAdded { .. }),
             Self::Start(error) => match error {
-                StartError::NotAMember { .. } => true,
+                StartError::NotAMember { .. } | StartError::SecondCluster { .. } => true,
                 StartError::Listen { error, .. } | StartError::Directory { error, .. } => {
                     is_forbidden(error)
                 }
@@ -155,6 +155,9 @@ fn listen_error(
     }
 }
 
+const RETURN_TO_CLUSTER: &str = " (to return, run `driftless data set-aside`, and start this member with --replace-lost-disk, \
+     --initial-cluster-state existing and all members in --initial-cluster; see docs/operators/recovery.md)";
+
 fn recovery_hint(failure: &NodeFailure) -> &'static str {
     match failure {
         NodeFailure::Stopped(
@@ -165,11 +168,7 @@ fn recovery_hint(failure: &NodeFailure) -> &'static str {
              `driftless data set-aside`, and start this member with \
              --replace-lost-disk; the leader needs --readmit-lost-disks; see docs/operators/recovery.md)"
         }
-        NodeFailure::Stopped(StopReason::SecondCluster { .. }) => {
-            " (to return, run `driftless data set-aside`, and start this member with --replace-lost-disk, \
-             --initial-cluster-state existing and all members in --initial-cluster; see \
-             docs/operators/recovery.md)"
-        }
+        NodeFailure::Stopped(StopReason::SecondCluster { .. }) => RETURN_TO_CLUSTER,
         NodeFailure::Stopped(StopReason::LeaderLacksCommitted { .. }) => {
             " (stop all members, and see docs/guides/backup.md#copies-of-all-volumes)"
         }
@@ -186,6 +185,7 @@ fn start_error(error: &StartError, f: &mut fmt::Formatter<'_>) -> fmt::Result {
              it, or choose another --data-dir",
             directory.display()
         ),
+        StartError::SecondCluster { .. } => write!(f, "{error}{RETURN_TO_CLUSTER}"),
         error => write!(f, "{error}"),
     }
 }

@@ -15,6 +15,7 @@ mod peer_pages;
 mod ports;
 pub(crate) mod preflight;
 mod publish;
+mod renewal;
 mod start;
 mod storage;
 mod supervisor;
@@ -31,7 +32,7 @@ use announce::{log_leader_changes, log_peer_addresses, log_start};
 use client_threads::ClientThreads;
 use driftless::internal::Binder;
 use driftless::{ClusterId, NodeFailure, NodeId, StopReason, Version};
-use driftless_data_dir::data_dir::{DataDir, EtcdDir};
+use driftless_data_dir::data_dir::{DataDir, EtcdDir, PendingRenewal};
 use driftless_data_dir::value_file::Evictor;
 use driftless_kv::Store;
 use first_duties::FirstDuties;
@@ -142,6 +143,11 @@ async fn serve_once(
     let had_data = origin.start_mode.is_none();
     log_start(&config, &origin);
     storage::prepare(&config, &data_dir, had_data)?;
+    // As in etcd, the option has no effect on a member without data. A takeover has already heeded it.
+    if config.force_new_cluster && had_data && taken_over.is_none() {
+        storage::force_new_cluster(&config, &data_dir)?;
+    }
+    let renewal = PendingRenewal::read(&data_dir.files()).map_err(ServeError::System)?;
 
     let mut store = Store::new();
     let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender));
@@ -168,6 +174,7 @@ async fn serve_once(
         cluster_id: ClusterId(identity.cluster_id),
         node_id: NodeId(identity.member_id),
         had_data,
+        renewal,
         postponed_loading,
     };
     let services = {

@@ -30,7 +30,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let mut options = NodeOptions::new(NodeId(number));
     options.raft.zone = Zone(number % 3);
     let builder = Builder::new(NodeId(number), "accounts", format!("accounts-{number}"), groups)
-        .options(options);
+        .options(options)
+        .allow_joins();
     let host = match (verb.as_str(), text.split_once(',')) {
         ("serve", _) => builder.members(text.split(',')),
         ("join", Some((own, peers))) => builder.member(NodeId(number), own).join_through(peers),

@@ -13,6 +13,7 @@ async fn run() -> Result<(), Box<dyn Error>> {
     let directory = setting("DATA_DIR", "journal-data");
     let builder = Builder::at_address(&own, "journal", directory, Typed::<Journal>::new())
         .members(setting("INITIAL_MEMBERS", "127.0.0.1:7000").split(','))
+        .allow_joins() // The NetworkPolicy keeps other pods out.
         .listen(setting("LISTEN_PEERS", &own))
         .listen_for_clients(setting("LISTEN_CLIENTS", "127.0.0.1:8000"));
     let mut sigterm = Box::pin(terminated()?);

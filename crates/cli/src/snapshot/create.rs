@@ -7,9 +7,13 @@ use crate::hexadecimal;
 use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
+use driftless::internal::RealDisk;
 use driftless_backup::RestoreTarget;
 use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster};
-use driftless_data_dir::data_dir::{DataDir, Inventory, Outcome, Refusal, Replacement};
+use driftless_data_dir::data_dir::{
+    DataDir, Inventory, Outcome, PendingRenewal, Refusal, Replacement,
+};
+use driftless_data_dir::stopped::StoppedMember;
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -25,9 +29,8 @@ Run this command for each member of the new cluster, with the same file, --initi
 --initial-cluster-token. Then start all members with their --data-dir. The options are those of
 `etcdutl snapshot restore`.
 
-Clients that still know later revisions than the snapshot contains, such as Kubernetes, need a
-higher revision: use --bump-revision with more than the number of lost revisions, and
---mark-compacted.
+The first start raises the revision and compacts the history, so that watchers and caches list again.
+With --keep-revisions or --bump-revision, you choose the revision yourself.
 
 With --replace, the command restores the data directory of an existing member, and keeps the old
 data for `driftless data undo`. The cluster ID then depends on the label. If the command is
@@ -37,8 +40,7 @@ Examples:
   driftless snapshot restore backup.db --data-dir ./restored
   driftless snapshot restore backup.db --name n1 --data-dir ./n1 \\
       --initial-cluster n1=http://10.0.0.1:2380,n2=http://10.0.0.2:2380,n3=http://10.0.0.3:2380 \\
-      --initial-advertise-peer-urls http://10.0.0.1:2380
-  driftless snapshot restore backup.db --bump-revision 1000000000 --mark-compacted")]
+      --initial-advertise-peer-urls http://10.0.0.1:2380")]
 pub(crate) struct RestoreArguments {
     /// The snapshot file
     file: PathBuf,
@@ -51,6 +53,7 @@ pub(crate) struct RestoreArguments {
 
 /// The new member, and its first revision.
 #[derive(Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an option")]
 pub(crate) struct RestoreOptions {
     #[command(flatten)]
     member: MemberArguments,
@@ -60,7 +63,10 @@ pub(crate) struct RestoreOptions {
     /// The directory for the log of the new member [default: the data directory]
     #[arg(long, value_name = "DIR")]
     wal_dir: Option<PathBuf>,
-    /// Increase the revision by this number
+    /// Keep the exact revisions and their history. Clients that have seen later revisions can then miss changes
+    #[arg(long, conflicts_with = "bump_revision")]
+    keep_revisions: bool,
+    /// Increase the revision by this number, instead of raising it at the first start
     #[arg(long, default_value_t = 0, value_name = "REVISIONS", requires = "mark_compacted")]
     bump_revision: u64,
     /// Compact all revisions before the increased one. Required with --bump-revision
@@ -73,6 +79,9 @@ pub(crate) struct RestoreOptions {
     /// With --replace: only create the new data beside the old, while the member may still run
     #[arg(long, requires = "replace")]
     prepare: bool,
+    /// With --replace: accept a revision below that of the old data
+    #[arg(long, requires = "replace")]
+    allow_lower_revision: bool,
 }
 
 /// Take over the data of an etcd cluster
@@ -208,6 +217,9 @@ impl MemberArguments {
             let what = "were not known to be committed, and are included";
             writeln!(text, "The last {uncommitted} entries {what}.").expect("writing to a String");
         }
+        if cluster.renews_revisions() {
+            text.push_str("The first start raises the revision, so that clients list again.\n");
+        }
         if is_authentication_enabled {
             text.push_str("Authentication is enabled: clients need a user of the backup.\n");
         }
@@ -233,7 +245,8 @@ impl RestoreOptions {
         load: impl FnOnce(u64, &Path) -> Result<Backup, BackupError>,
     ) -> Result<(), Failure> {
         // Before the backup is read, which may take long.
-        let cluster = self.member.cluster(&self.name)?;
+        let cluster =
+            self.member.cluster(&self.name)?.renewing_revisions(!self.has_exact_revision());
         if let Some(label) = &self.replace {
             return self.replace(label, cluster, &describe()?, load);
         }
@@ -251,6 +264,34 @@ impl RestoreOptions {
             (Some(wal_dir), Ok(restored)) => {
                 restored.place_log(Some(wal_dir)).map_err(refused)?;
                 restored.record_log(Some(wal_dir)).map_err(|error| refused(error.into()))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn has_exact_revision(&self) -> bool {
+        self.keep_revisions || self.bump_revision > 0
+    }
+
+    /// Refuses to replace the data in `old` by that in `new`, if the cluster would use revisions a second time. Data that
+    /// cannot be read, or that is etcd's, is not checked.
+    fn check_revision(&self, old: &Path, new: &Path) -> Result<(), Failure> {
+        if !self.has_exact_revision() || self.allow_lower_revision {
+            return Ok(());
+        }
+        let new_revision =
+            PendingRenewal::read(new).ok().flatten().and_then(|it| Some(it.restored?.revision));
+        let old_revision = StoppedMember::open(&RealDisk::locate(old)).and_then(|mut member| {
+            member.apply_committed()?;
+            Ok(member.reader().revision())
+        });
+        match (old_revision, new_revision) {
+            (Ok(old_revision), Some(new_revision)) if new_revision < old_revision => {
+                Err(Failure::new(format!(
+                    "{}: the data was not replaced, because its revision {old_revision} would fall to {new_revision}, and \
+                 clients could miss changes. Omit --bump-revision and --keep-revisions, or add --allow-lower-revision",
+                    old.display()
+                )))
             }
             _ => Ok(()),
         }
@@ -274,6 +315,7 @@ impl RestoreOptions {
         // The ID without the label, as release 0.1.4 has recorded it.
         let (id, bump) = (cluster.id(), self.bump_revision);
         let source = format!("{backup}, as {name} of cluster {id:x}, with --bump-revision {bump}");
+        let source = if self.keep_revisions { source + " and --keep-revisions" } else { source };
         let (mut object, mut text) = (json!({ "data_dir": directory }), String::new());
         if let Some(new) = replacement.begin(&source).map_err(failed)? {
             let target = RestoreTarget::reserve(&new).map_err(BackupError::Create)?;
@@ -284,6 +326,9 @@ impl RestoreOptions {
             let (revision, keys) = (&object["revision"], &object["keys"]);
             let checksum = object["checksum"].as_str().unwrap_or_default();
             text = format!("{name}: revision {revision}, {keys} keys, checksum {checksum}\n");
+        }
+        if let Some(new) = replacement.prepared_data().filter(|_| !self.prepare) {
+            self.check_revision(&directory, &new)?;
         }
         let shown = directory.display();
         let (state, result) = if self.prepare && !replacement.is_done() {

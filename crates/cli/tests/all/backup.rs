@@ -66,6 +66,7 @@ fn a_snapshot_is_restored_to_a_cluster_of_three() {
             &urls,
             "--data-dir",
             dir.to_str().unwrap(),
+            "--keep-revisions",
         ])
     };
     for name in ["n1", "n2", "n3"] {

@@ -221,7 +221,10 @@ fn a_backup_is_restored_by_time_and_revision() {
     cluster.restart("n1", &[]);
     cluster.expect_ready("n1");
     let greeting = cluster.json(&["get", "greeting"]);
-    assert_eq!((revision(&greeting), &greeting["kvs"][0]["value"]), (old, &"old".into()));
+    assert_eq!(
+        (&greeting["kvs"][0]["mod_revision"], &greeting["kvs"][0]["value"]),
+        (&old.into(), &"old".into())
+    );
 
     cluster.stop("n1");
     let files = fs::read_dir(&path).unwrap().map(|entry| entry.unwrap().path());
@@ -233,4 +236,58 @@ fn a_backup_is_restored_by_time_and_revision() {
     }
     let refused = failed(&restore("--revision", &old.to_string()), 1);
     assert!(refused.contains("is damaged"), "{refused}");
+}
+
+fn verify(directory: &Path, more: &[&str]) -> std::process::Output {
+    command(DRIFTLESS).args(["backup", "verify"]).arg(directory).args(more).output().unwrap()
+}
+
+fn snapshots(directory: &Path) -> usize {
+    let names = fs::read_dir(directory).unwrap().map(|it| it.unwrap().file_name());
+    names.filter(|name| name.to_string_lossy().starts_with("snapshot-")).count()
+}
+
+#[test]
+fn a_grant_that_changes_nothing_saves_no_snapshot() {
+    let cluster = Cluster::of_one();
+    let grant = ["role", "grant-permission", "app", "read", "key"];
+    cluster.changes(&["role", "add", "app"]);
+    cluster.exec(&grant);
+    let directory = cluster.home.path().join("backup");
+    let backup = start_backup(&cluster, &directory, "1h");
+
+    for _ in 0..3 {
+        cluster.exec(&grant);
+        wait_for(&directory, revision(&cluster.json(&["put", "key", "value"])));
+        std::thread::sleep(std::time::Duration::from_millis(500));
+        eventually("it verifies", || verify(&directory, &[]).status.success().then_some(()));
+    }
+    stop(backup);
+    assert_eq!(snapshots(&directory), 1);
+    let file = cluster.home.path().join("last.db");
+    let is_exported =
+        driftless(["backup", "export", directory.to_str().unwrap(), file.to_str().unwrap()]);
+    assert_eq!(is_exported.status.success(), verify(&directory, &[]).status.success());
+}
+
+#[test]
+fn a_backup_does_not_verify_while_it_cannot_record_or_is_too_old() {
+    let cluster = Cluster::of_one();
+    let directory = cluster.home.path().join("backup");
+    let backup = start_backup(&cluster, &directory, "1h");
+    succeeded(&verify(&directory, &["--max-age", "1h"]));
+    stop(backup);
+    assert!(failed(&verify(&directory, &["--max-age", "1ms"]), 1).contains("--max-age"));
+
+    let mut backup = command(DRIFTLESS);
+    backup.args(["backup", "run", "--endpoints", &cluster.client().endpoints]).arg(&directory);
+    let _backup = Process::spawn(backup);
+    wait_for(&directory, revision(&cluster.json(&["put", "key", "value"])));
+    cluster.changes(&["user", "add", "root:secret"]);
+    cluster.exec(&["auth", "enable"]);
+    eventually("the check fails", || {
+        let output = verify(&directory, &[]);
+        let text = String::from_utf8_lossy(&output.stderr);
+        (text.contains("cannot record") || text.contains("cannot be restored")).then_some(())
+    });
 }

@@ -1,7 +1,7 @@
 //! Copies of a data directory, and empty members, start beside a running cluster.
 
 use crate::common::cluster::Cluster;
-use crate::common::{Client, signal};
+use crate::common::{Client, driftless, eventually, failed, signal, succeeded};
 use crate::members::copy;
 use rustix::process::Signal;
 
@@ -79,4 +79,93 @@ fn empty_members_bootstrap_no_cluster_beside_one_that_they_list() {
     let added = Client { endpoints: cluster.endpoint("n2") };
     assert!(!added.run(&["put", "key", "lost", "--timeout=3s"]).status.success());
     put_at(&cluster, "n1");
+}
+
+/// A cluster that has grown from `n1`, which has then lost its disk, and has started with its first options.
+fn cluster_with_wiped_first_member() -> Cluster {
+    let mut cluster = Cluster::of_one();
+    for (size, name) in [(2, "n2"), (3, "n3")] {
+        cluster.changes(&["member", "add", name, "--peer-urls", &cluster.peer_url(name)]);
+        cluster.start(name, "existing", &cluster.initial_cluster(size), &["--readmit-lost-disks"]);
+        cluster.expect_ready(name);
+        eventually("all vote", || cluster.kinds().iter().all(|it| it.1 == "voter").then_some(()));
+    }
+    put_at(&cluster, "n3");
+    cluster.kill("n1");
+    std::fs::remove_dir_all(cluster.data_dir("n1")).unwrap();
+
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
+    let client = Client { endpoints: cluster.endpoint("n1") };
+    while cluster.process("n1").status().is_none() {
+        assert!(!client.run(&["put", "key", "lost", "--timeout=1s"]).status.success());
+    }
+    assert_eq!(cluster.process("n1").ended().code(), Some(2));
+    cluster.running.retain(|it| it.0 != "n1");
+    cluster
+}
+
+#[test]
+fn a_wiped_first_member_acknowledges_nothing_and_can_be_replaced() {
+    let mut cluster = cluster_with_wiped_first_member();
+    let directory = cluster.data_dir("n1");
+    succeeded(&driftless([
+        "data",
+        "set-aside",
+        "empty",
+        "--data-dir",
+        directory.to_str().unwrap(),
+    ]));
+    cluster.start("n1", "existing", &cluster.initial_cluster(3), &["--replace-lost-disk"]);
+    cluster.expect_ready("n1");
+    let replaced = Client { endpoints: cluster.endpoint("n1") };
+    assert_eq!(replaced.exec(&["get", "key", "--value-only"]), "n3\n");
+}
+
+#[test]
+fn a_wiped_first_member_stays_refused_until_the_operator_keeps_its_cluster() {
+    let mut cluster = cluster_with_wiped_first_member();
+    cluster.running.clear();
+    assert!(
+        cluster
+            .refused("n1", "new", &cluster.initial_cluster(1))
+            .contains("driftless data keep-cluster")
+    );
+
+    let keep = |name| {
+        driftless(["data", "keep-cluster", "--data-dir", cluster.data_dir(name).to_str().unwrap()])
+    };
+    failed(&keep("n2"), 1);
+    succeeded(&keep("n1"));
+    for name in ["n2", "n3", "n1"] {
+        cluster.restart(name, &[]);
+    }
+    for name in ORIGINALS {
+        cluster.expect_ready(name);
+        put_at(&cluster, name);
+    }
+    let kept = Client { endpoints: cluster.endpoint("n1") };
+    assert_eq!(kept.exec(&["get", "key", "--value-only"]), "n1\n");
+}
+
+#[test]
+fn after_a_majority_has_begun_anew_the_verdict_names_both_histories() {
+    let mut cluster = Cluster::of_three();
+    put_at(&cluster, "n3");
+    cluster.running.clear();
+    for name in ["n1", "n2"] {
+        std::fs::remove_dir_all(cluster.data_dir(name)).unwrap();
+        cluster.start(name, "new", &cluster.initial_cluster(3), &[]);
+    }
+    cluster.expect_ready("n1");
+    put_at(&cluster, "n1");
+
+    cluster.restart("n3", &[]);
+    let client = Client { endpoints: cluster.endpoint("n1") };
+    eventually("the verdict names the histories", || {
+        let status = client.run(&["status", "--check"]);
+        assert!(!status.status.success());
+        let text = String::from_utf8_lossy(&status.stdout);
+        println!("{text}");
+        text.contains("histor").then_some(())
+    });
 }

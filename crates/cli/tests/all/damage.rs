@@ -145,7 +145,18 @@ pub(crate) fn cluster_with_values(values: [&str; 3]) -> Cluster {
             source.exec(&["snapshot", "save", file.to_str().expect("UTF-8")]);
         }
         let mut restore = crate::common::command(crate::common::DRIFTLESS);
-        restore.args(["snapshot", "restore", "--name", name, "--initial-cluster", &all]).arg(file);
+        // The members cannot renew the revision while no majority agrees.
+        restore
+            .args([
+                "snapshot",
+                "restore",
+                "--keep-revisions",
+                "--name",
+                name,
+                "--initial-cluster",
+                &all,
+            ])
+            .arg(file);
         crate::common::succeeded(
             &restore.arg("--data-dir").arg(directory).output().expect("it is built"),
         );

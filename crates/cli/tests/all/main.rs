@@ -36,6 +36,7 @@ mod procedures;
 mod quiescence;
 mod released;
 mod released_interface;
+mod renewals;
 mod replace_etcd;
 mod replacements;
 mod restarts;

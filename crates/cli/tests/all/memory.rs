@@ -362,3 +362,84 @@ async fn stalled_watchers_of_a_large_revision_stay_within_the_formula_and_anothe
     println!("peak: {} MB", peak / MB);
     assert!(peak < formula(9 * MB, 2, 151), "{peak}");
 }
+
+/// A member with 300 values of 1 MB, of which it caches 64.
+async fn member_with_large_prefix() -> (Member, SendRequest<Bytes>) {
+    let member = Member::start();
+    let client = member.connect().await;
+    for key in 0..300 {
+        put(&client, &format!("k{key}"), MB).await;
+    }
+    (member, client)
+}
+
+async fn is_refused(call: Call) -> bool {
+    let response = timeout(PATIENCE, call.response).await.unwrap().unwrap();
+    response.headers().get("grpc-status").is_some_and(|code| code != "0")
+}
+
+#[tokio::test]
+#[ignore = "long: .ci/run runs it"]
+async fn responses_beyond_their_limit_are_not_built() {
+    use pb::request_op::Request::{RequestPut, RequestRange};
+    let (member, client) = member_with_large_prefix().await;
+    let before = member.peak_bytes();
+
+    let write = RequestPut(pb::PutRequest { key: "counter".into(), ..Default::default() });
+    let read = RequestRange(pb::RangeRequest {
+        key: "k".into(),
+        range_end: "l".into(),
+        ..Default::default()
+    });
+    for requests in [vec![write, read.clone()], vec![read]] {
+        let success = requests.into_iter().map(|it| pb::RequestOp { request: Some(it) }).collect();
+        let txn = encode(&pb::TxnRequest { success, ..Default::default() });
+        assert!(is_refused(call(&client, "KV/Txn", txn, true).await).await);
+    }
+    let delete = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: true };
+    assert!(is_refused(call(&client, "KV/DeleteRange", encode(&delete), true).await).await);
+
+    let kept: pb::RangeResponse =
+        get(&client, "k0").await.messages().await.unwrap().next().await.unwrap();
+    assert_eq!(kept.kvs.len(), 1);
+    assert!(member.peak_bytes() - before < 100 * MB);
+}
+
+#[tokio::test]
+#[ignore = "long: .ci/run runs it"]
+async fn a_large_deletion_arrives_in_fragments_or_cancels_the_watch_as_compacted() {
+    let (member, client) = member_with_large_prefix().await;
+    let mut whole = watch_range(&client, "k", "l", 0).await;
+    let create = pb::WatchCreateRequest {
+        key: "k".into(),
+        range_end: "l".into(),
+        prev_kv: true,
+        fragment: true,
+        ..Default::default()
+    };
+    let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(create));
+    let watch = call(&client, "Watch/Watch", encode(&pb::WatchRequest { request_union }), false);
+    let mut fragments = watch.await.messages().await.unwrap();
+    assert!(fragments.next::<pb::WatchResponse>().await.unwrap().created);
+    let before = member.peak_bytes();
+
+    let delete = pb::DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    assert!(!is_refused(call(&client, "KV/DeleteRange", encode(&delete), true).await).await);
+    let cancelled: pb::WatchResponse = whole.next().await.unwrap();
+    assert!(cancelled.canceled && cancelled.compact_revision > 0 && cancelled.events.is_empty());
+
+    let mut previous_bytes = 0;
+    loop {
+        let response: pb::WatchResponse = fragments.next().await.unwrap();
+        previous_bytes += response
+            .events
+            .iter()
+            .map(|it| it.prev_kv.as_ref().unwrap().value.len())
+            .sum::<usize>();
+        if !response.fragment {
+            break;
+        }
+    }
+    assert_eq!(previous_bytes, 300 * MB);
+    assert!(member.peak_bytes() - before < 100 * MB);
+}

@@ -1,7 +1,7 @@
 //! Options of etcd's procedures: `--wal-dir` and `--force-new-cluster`.
 
 use crate::common::cluster::Cluster;
-use crate::common::{driftless, failed, succeeded};
+use crate::common::{driftless, eventually, failed, succeeded};
 use crate::members::copy;
 use std::fs;
 use std::path::Path;
@@ -175,4 +175,44 @@ fn a_survivor_forces_a_new_cluster_beside_the_old_members() {
     cluster.start("n1", "new", &all, &[]);
     cluster.expect_ready("n1");
     assert_eq!(cluster.exec(&["get", "key", "--value-only"]), "before\n");
+}
+
+#[test]
+fn a_force_option_that_was_left_in_place_removes_no_member() {
+    const FORCE: &[&str] = &["--force-new-cluster"];
+    // Release 0.1.7 has no record of the previous start.
+    for has_record in [true, false] {
+        let mut cluster = Cluster::of_three();
+        cluster.running.clear();
+        cluster.restart("n1", FORCE);
+        cluster.expect_ready("n1");
+        cluster.changes(&["member", "add", "n2", "--peer-urls", &cluster.peer_url("n2")]);
+        fs::remove_dir_all(cluster.data_dir("n2")).unwrap();
+        cluster.start("n2", "existing", &cluster.initial_cluster(2), &[]);
+        cluster.expect_ready("n2");
+        eventually("n2 votes", || cluster.kinds().iter().all(|it| it.1 == "voter").then_some(()));
+
+        cluster.running.clear();
+        if !has_record {
+            fs::remove_file(cluster.files("n1").join("last-start")).unwrap();
+        }
+        cluster.restart("n1", FORCE);
+        assert!(cluster.process("n1").expect("is ignored").contains("driftless recover"));
+        cluster.restart("n2", &[]);
+        cluster.expect_ready("n1");
+        assert_eq!(cluster.kinds().len(), 2);
+    }
+}
+
+#[test]
+fn a_copy_cannot_use_the_log_of_its_original_but_a_moved_directory_can() {
+    let mut cluster = Cluster::of(1);
+    let [wal, duplicate] = ["wal", "duplicate"].map(|it| cluster.home.path().join(it));
+    let options = ["--wal-dir", text(&wal), "--data-dir", text(&duplicate)];
+    serves(&mut cluster, &options[..2], 0);
+
+    copy(&cluster.data_dir("n1"), &duplicate);
+    is_refused(&mut cluster, &options, "belongs to the member in");
+    fs::remove_dir_all(cluster.data_dir("n1")).unwrap();
+    serves(&mut cluster, &options, 1);
 }

@@ -40,8 +40,6 @@ impl Inventory {
             NodeLog::Empty if given.is_named && !self.has_identity => {
                 Ok(LogStep::Record(&given.path))
             }
-            // An operator who moves a data directory may keep the original.
-            NodeLog::SharedWith(_) => Ok(LogStep::Record(&given.path)),
             _ => given.check_own(named).map(|()| LogStep::Record(&given.path)),
         }
     }

@@ -34,6 +34,7 @@ mod fence;
 mod hand_back;
 mod inventory;
 mod kept;
+mod last_start;
 mod log_dir;
 mod log_records;
 #[cfg(test)]
@@ -43,6 +44,7 @@ mod owner;
 mod programs;
 mod record;
 mod refusal;
+mod renewal;
 mod replacement;
 mod replacement_names;
 #[cfg(test)]
@@ -57,9 +59,11 @@ mod tests;
 pub use etcd::EtcdDir;
 pub use hand_back::{HandBack, ResumeError, Resumed};
 pub use inventory::{Inventory, Stage};
+pub use last_start::LastStart;
 pub use owner::Owner;
 pub use record::Record;
 pub use refusal::Refusal;
+pub use renewal::{PendingRenewal, RestoredState};
 pub use replacement::{Outcome, Replacement};
 pub use room::{Reserved, Room};
 pub use takeover::{ClusterEntry, successor_id};
@@ -322,6 +326,7 @@ impl Drop for Created {
 fn is_file_of_log(name: &str) -> bool {
     [IDENTITY, "boots", "peers", "addresses", "reached", "filling", "snapshots"]
         .contains(&name.strip_suffix(".new").unwrap_or(name))
+        || [last_start::LAST_START, renewal::RENEWAL].contains(&name)
         || ["segment-", "free-", "corrupt-"].iter().any(|prefix| name.starts_with(prefix))
 }
 

@@ -152,6 +152,11 @@ impl Replacement {
         Ok(self.advance(Phase::Prepared)?)
     }
 
+    /// The data directory with the new data, while that is prepared and nothing has moved.
+    pub fn prepared_data(&self) -> Option<PathBuf> {
+        (self.name.phase == Phase::Prepared).then(|| self.folder().join(NEW))
+    }
+
     /// Puts the prepared data in place of the old data.
     pub fn finish(&mut self) -> Result<Outcome, Refusal> {
         if self.name.phase == Phase::Done {

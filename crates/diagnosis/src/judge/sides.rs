@@ -73,8 +73,10 @@ impl Case<'_> {
                     let name = member.label();
                     let text =
                         format!("A member of another cluster answers at the address of {name}.");
-                    let remedy = "Check its peer URL, its --data-dir and its --initial-cluster. The \
-                                  two clusters do not mix, and both keep their data.";
+                    let remedy = "The two clusters have separate histories, and both keep their data. \
+                                  If this cluster has lost its disks and begun again, that member has the \
+                                  earlier history, so do not wipe it. Otherwise, check its peer URL, \
+                                  its --data-dir and its --initial-cluster.";
                     self.add(Cause::OtherCluster, Some(member), text, remedy);
                     continue;
                 }

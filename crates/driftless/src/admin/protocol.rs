@@ -24,6 +24,8 @@ pub enum Request<'a> {
     Status,
     /// The metrics, in Prometheus' text format.
     Metrics,
+    /// Adds a learner with this ID and this peer address. A member that joins then promotes itself.
+    Add(u64, &'a str),
     /// Removes a member.
     Remove(&'a str),
     /// Transfers the leadership to a member.
@@ -71,6 +73,7 @@ impl<'a> Request<'a> {
         Some(match line.splitn(3, ' ').collect::<Vec<_>>()[..] {
             ["status"] => Self::Status,
             ["metrics"] => Self::Metrics,
+            ["add", id, address] => Self::Add(id.parse().ok()?, address),
             ["remove", member] => Self::Remove(member),
             ["move-leader", member] => Self::MoveLeader(member),
             ["readmit", member] => Self::Readmit(member),
@@ -104,6 +107,7 @@ impl fmt::Display for Request<'_> {
         match self {
             Self::Status => f.write_str("status"),
             Self::Metrics => f.write_str("metrics"),
+            Self::Add(id, address) => write!(f, "add {id} {address}"),
             Self::Remove(member) => write!(f, "remove {member}"),
             Self::MoveLeader(member) => write!(f, "move-leader {member}"),
             Self::Readmit(member) => write!(f, "readmit {member}"),

@@ -6,6 +6,7 @@ use super::protocol::Request;
 use super::status;
 use super::verdict::Verdict;
 use crate::handle::{Handle, TIMEOUT};
+use crate::net::address;
 use crate::net::inquiry::inquire;
 use crate::net::security::Security;
 use crate::operations::choice::despite_difference;
@@ -14,7 +15,8 @@ use crate::operations::snapshots::SnapshotError;
 use crate::storage::export_file::Export;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Change, ChangeRefusal, NodeId, TransferRefusal};
-use driftless_node::{MemberKind, Members, Readmission, RequestError};
+use driftless_node::{Member, MemberKind, Members, Readmission, RequestError};
+use driftless_url::share_address;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
@@ -66,6 +68,7 @@ impl<M: StateMachine> MemberService<M> {
                 text
             }
             Request::Metrics => self.handle.prometheus(),
+            Request::Add(id, address) => add(&self.handle, NodeId(id), address).await?,
             Request::Remove(word) => self.remove(member(word)?).await?,
             Request::MoveLeader(word) => self.move_leader(member(word)?).await?,
             Request::Readmit(word) => self.readmit(member(word)?).await?,
@@ -208,6 +211,39 @@ impl From<RequestError> for AdminError {
             error => Refused(error.to_string()),
         }
     }
+}
+
+/// Allows the process at `address` to join the group of `handle` under this ID.
+pub(crate) async fn add<M: StateMachine>(
+    handle: &Handle<M>,
+    id: NodeId,
+    address: &str,
+) -> Result<String, AdminError> {
+    if address::parse(address).next().is_none()
+        || !address::parse(address).all(|it| it.is_complete())
+    {
+        return Err(Refused(format!("{address:?} is no peer address: write it as host:port")));
+    }
+    despite_difference(in_time(handle.read_barrier(handle.deadline())).await?)?;
+
+    let members = handle.members().members;
+    let has_address = |it: &Member| {
+        share_address(it.address.iter().flat_map(|it| it.split(',')), address.split(','))
+    };
+    match members.iter().find(|(_, member)| has_address(member)) {
+        Some((other, _)) if *other == id => {}
+        Some((other, _)) => {
+            return Err(Refused(format!("{address} is the address of member {other}")));
+        }
+        None if members.contains_key(&id) => {
+            return Err(Refused(format!(
+                "the ID {} is in use: take the ID from the latest refusal in the log",
+                id.0
+            )));
+        }
+        None => _ = in_time(handle.add_learner(id, address, handle.deadline())).await??,
+    }
+    Ok(format!("The process at {address} is added. It votes once it has caught up.\n"))
 }
 
 async fn in_time<T>(request: impl Future<Output = T>) -> Result<T, RequestError> {

@@ -2,6 +2,7 @@
 //! if it has said so.
 
 use crate::net::inquiry::{Answer, MemberView, Standing};
+use driftless_node::codec::BootstrapId;
 use driftless_node::health::{StateProblem, Voter, Voters};
 use driftless_node::raft::NodeId;
 use driftless_node::{MemberKind, Members};
@@ -35,6 +36,10 @@ impl Verdict {
                 Err(why) => problems.push(format!("member {id}: it does not answer ({why})")),
             }
         }
+
+        let histories = describe_histories(&views);
+        let has_one_history = histories.is_none();
+        problems.extend(histories);
 
         let ids = || members.members.keys().map(|id| id.0);
         let current = || views.values().filter(|view| view.is_current);
@@ -80,8 +85,10 @@ impl Verdict {
             problems.push(format!("member {id}: {problem}"));
         }
 
-        let may_stop =
-            is_available && is_settled && voters.may_stop(&own, |id| healthy.contains(id));
+        let may_stop = is_available
+            && is_settled
+            && has_one_history
+            && voters.may_stop(&own, |id| healthy.contains(id));
         Self { problems, is_available, may_stop }
     }
 
@@ -91,6 +98,28 @@ impl Verdict {
 }
 
 type Views<'a> = BTreeMap<NodeId, &'a MemberView>;
+
+/// Names the histories, if there are several. An empty majority has then bootstrapped a cluster beside the first one.
+fn describe_histories(views: &Views<'_>) -> Option<String> {
+    let mut histories: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+    for (id, view) in views.iter().filter(|(_, view)| BootstrapId(view.bootstrap).is_complete()) {
+        histories
+            .entry(view.bootstrap)
+            .or_default()
+            .push(format!("member {id} with {} entries", view.last_entry));
+    }
+    let described: Vec<String> = histories
+        .iter()
+        .map(|(id, members)| format!("{id:016x} on {}", members.join(" and ")))
+        .collect();
+    (described.len() > 1).then(|| {
+        format!(
+            "the members have different histories: {}. Keep all data directories, and see \
+             docs/operators/recovery.md#copies-and-second-clusters",
+            described.join("; ")
+        )
+    })
+}
 
 /// The most serious problem that any member reports for the state of `member`.
 fn state_problem(views: &Views<'_>, member: NodeId) -> Option<StateProblem> {

@@ -62,9 +62,10 @@ impl Builder<Groups> {
             },
         })?;
         let hosts = host.watch_hosts();
+        let own_address = self.members.remove(&self.node_id).unwrap_or_default();
         let joining = async move {
             if is_joining {
-                joining::complete(self.directory, self.node_id, hosts).await;
+                joining::complete(self.directory, self.node_id, own_address, hosts).await;
             }
         };
         let task = async {

@@ -20,7 +20,8 @@ const LOOKUP_RETRY: Duration = Duration::from_millis(100);
 impl<M> Builder<M> {
     /// With a new directory, the member adds itself to a running cluster: as a learner, and as a
     /// voter once it has caught up. `address` is the peer address of any member, or several
-    /// separated by commas. Give the new member its own address with [`member`](Self::member).
+    /// separated by commas. Give the new member its own address with [`member`](Self::member). The members must
+    /// [allow that](Self::allow_joins), or an operator must add it.
     ///
     /// [`start`](Self::start) blocks until a member answers there, and fails after ten election
     /// timeouts. The rest happens in the background, also across restarts and changes of leader:

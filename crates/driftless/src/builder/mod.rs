@@ -23,7 +23,7 @@ use crate::running::{Running, on_new_thread, run};
 use crate::storage::log_thread::LogThread;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
-use crate::storage::{self, InitialState, Storage, owner_of};
+use crate::storage::{self, InitialState, Storage, owner_of, second_cluster};
 use crate::typed::options::ClientPort;
 use crate::typed::port::{BoundPort, PortPlan};
 use driftless_node::log::{OpenError, Options as LogOptions, Owner};
@@ -40,7 +40,7 @@ use tokio::runtime;
 ///
 /// Give every member the same cluster name and the same [`members`](Self::members), and its own ID
 /// and directory. With [`at_address`](Self::at_address), the members choose their IDs, and
-/// further ones join by themselves. [`start`](Self::start) returns the [`Running`] member. For tests without disks
+/// further ones [can join](Self::allow_joins) by themselves. [`start`](Self::start) returns the [`Running`] member. For tests without disks
 /// and sockets, use [`LocalCluster`](crate::LocalCluster).
 ///
 /// # Examples
@@ -310,7 +310,17 @@ impl<M> Builder<M> {
         let listen_at = self.listen.as_deref().filter(|_| own.is_some() || has_data()).or(own);
         let listen_at = listen_at.ok_or(StartError::NotAMember { node_id })?;
         let binder = Binder::default().reuse_port(self.reuses_port);
-        PeerListener::bind_with(binder, listen_at, self.security.as_deref())
+        let listener = PeerListener::bind_with(binder, listen_at, self.security.as_deref())?;
+
+        // No earlier cluster knows a port that the system has chosen.
+        if own.unwrap_or(listen_at).ends_with(":0") {
+            self.options.first_listen_us = 0;
+        }
+        let requires_certificates =
+            self.security.as_ref().is_some_and(|it| it.requires_certificates());
+        self.options.allows_joins |=
+            requires_certificates && address::parse(listen_at).all(|it| it.uses_tls(true));
+        Ok(listener)
     }
 
     /// Fixes the path, because the application may change its working directory, and follows a mark of `driftless app`.
@@ -337,7 +347,7 @@ impl<M> Builder<M> {
             None => {}
         }
         self.directory = directory;
-        Ok(())
+        second_cluster::check(&self.directory, &mut self.options)
     }
 
     /// Listens for clients, if the application has asked for that.
@@ -441,7 +451,9 @@ impl<M: StateMachine> Builder<M> {
         }
 
         let is_joining = self.continue_join()?;
-        let config = self.options.raft.clone();
+        let own_address = self.members.remove(&node_id).unwrap_or_default();
+        let options = self.options.clone();
+        let files = disk.path().to_owned();
         let stored = (identity, recovered, known_peers);
         let mut node = assembly.node(self.options, stored, &mut self.machine)?;
         if is_joining {
@@ -469,7 +481,7 @@ impl<M: StateMachine> Builder<M> {
         let consensus = consensus.log_reports_with(ReportLogger::new(Some(hints), self.labels));
         let mut admin = None;
         if self.has_admin_socket {
-            let respondent = Respondent::new(&handle, self.cluster_id, &config);
+            let respondent = Respondent::new(&handle, self.cluster_id, &options);
             links.inquiries.get_or_init(|| respondent.clone().into_handler());
             let inquirer = Some(Inquirer { respondent, security: self.security });
             let service = MemberService { handle: handle.clone(), is_replacement, inquirer };
@@ -479,7 +491,8 @@ impl<M: StateMachine> Builder<M> {
         let joiner = is_joining.then(|| handle.clone());
         let joined = async move {
             if let Some(handle) = joiner {
-                joining::complete(self.directory, node_id, handle.watch_members()).await;
+                joining::complete(self.directory, node_id, own_address, handle.watch_members())
+                    .await;
                 handle.shared.is_joining.store(false, Relaxed);
             }
         };
@@ -491,6 +504,7 @@ impl<M: StateMachine> Builder<M> {
         let running = Running { handle, node_id, peer_address, client_address, runtime };
         let node = async move {
             let (outcome, ()) = tokio::join!(run(consensus, links, listener, release), joined);
+            second_cluster::record(&files, &outcome);
             if let Some(thread) = port_thread {
                 thread.finish().await;
             }

@@ -111,6 +111,16 @@ impl<M> Builder<M> {
         self.set(|options| options.readmit_lost_disks = true)
     }
 
+    /// Lets each process that reaches the peer port, and knows the name of the cluster, add itself as a voter. Set it on
+    /// every member, and only in a network that keeps other processes out.
+    ///
+    /// Otherwise, a new member waits for `driftless app add` or [`Handle::add_learner`](crate::Handle::add_learner). If
+    /// the peer port requires certificates, a certificate is the permission to join.
+    #[must_use]
+    pub fn allow_joins(self) -> Self {
+        self.set(|options| options.allows_joins = true)
+    }
+
     /// This member is a witness, which votes but stores no data. Start it with
     /// [`join`](Self::join), and add it with [`Handle::add_witness`](crate::Handle::add_witness).
     #[must_use]

@@ -6,7 +6,8 @@ use super::view::MemberStart;
 use crate::admin::connection::{Executing, Reply, Service};
 use crate::admin::protocol::AdminError::{self, Negative, Refused};
 use crate::admin::protocol::Request;
-use driftless_host::{GroupRecord, name_hosts};
+use crate::admin::service::add;
+use driftless_host::{GroupRecord, HOST_ID_MAX, name_hosts};
 use driftless_node::raft::{GroupId, NodeId};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -62,6 +63,10 @@ impl Host {
                 let grown = self.grow_groups(voters).await?.moves.len();
                 format!("Groups that have grown: {grown}. No group is smaller than {voters}.\n")
             }
+            Request::Add(id, _) if id > HOST_ID_MAX => {
+                return Err(Refused("the ID of a host must be below 1,000,000".into()));
+            }
+            Request::Add(id, address) => add(&self.metadata, NodeId(id), address).await?,
             Request::Remove(word) => {
                 self.remove_host(host_id(word)?).await?;
                 removed(host_id(word)?)

@@ -22,12 +22,14 @@ use crate::net::security::Security;
 use crate::operations::inquiries::Respondent;
 use crate::running::catch_panic;
 use crate::storage::disk::RealDisk;
+use crate::storage::second_cluster;
 use crate::storage::snapshot_thread::{CancelOnDrop, ThrottledSnapshot};
 use crate::typed::port::{BoundPort, PortThread};
 use driftless_host::{Files, HostCore, LogPort, Settings, Stored, WAKING_MAX};
 use driftless_node::NodeOptions;
 use driftless_node::raft::Moment;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::task::JoinSet;
@@ -71,6 +73,8 @@ pub(crate) struct HostRunner {
     /// Accepts the connections of peers until it is dropped.
     accepting: Accepting,
     admin: Option<AdminThread>,
+    /// The data directory, unless the host belongs to a test.
+    files: Option<PathBuf>,
     client_threads: Option<ClientThreads>,
     threads: ThreadTracker,
     end_sender: EndSender,
@@ -153,7 +157,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
         client_address: client_port.as_deref().map(BoundPort::address),
     };
     if let Some(links) = peer_links {
-        let respondent = Respondent::new(&host.metadata, cluster, &parts.options.raft);
+        let respondent = Respondent::new(&host.metadata, cluster, &parts.options);
         links.inquiries.get_or_init(|| respondent.into_handler());
     }
     let client_threads = match client_port {
@@ -163,6 +167,7 @@ pub(crate) fn assemble(mut parts: HostParts) -> Result<(Host, HostRunner), Start
     let runner = HostRunner {
         consensus,
         accepting,
+        files: admin_disk.as_ref().map(|disk| disk.path().to_owned()),
         admin: admin_disk.and_then(|disk| AdminThread::start(disk, id, Arc::new(host.clone()))),
         client_threads,
         threads,
@@ -181,6 +186,9 @@ impl HostRunner {
             Some(ended) => ended.map_err(NodeFailure::Stopped),
             None => Err(NodeFailure::Panicked),
         };
+        if let Some(files) = &self.files {
+            second_cluster::record(files, &outcome);
+        }
         accepting.shutdown().await;
         if let Some(client_threads) = self.client_threads {
             client_threads.port.finish().await;

@@ -6,8 +6,8 @@ use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-const OTHER_CLUSTER: &str = "\nA host of another cluster has another name or list of hosts, or was not restored from the same file. \
-    Find out which side has the right data before you replace a disk.\n";
+const OTHER_CLUSTER: &str = "\nA host of another cluster has another history. It has another name or list of hosts, or was not restored \
+    from the same file, or one side has begun again on empty disks. Find out which side has the right data before you replace a disk.\n";
 
 impl Host {
     pub(super) fn table_of_groups(&self, survey: &Survey) -> String {

@@ -88,6 +88,11 @@ pub(crate) struct MemberView {
     /// The results of the comparisons that it knows: the ID of a member, and the number of a `StateProblem`.
     #[serde(default)]
     pub(crate) state_problems: Vec<(u64, u8)>,
+    /// Its bootstrap ID, or 0. Members with different ones have different histories.
+    #[serde(default)]
+    pub(crate) bootstrap: u64,
+    #[serde(default)]
+    pub(crate) last_entry: u64,
     #[serde(default)]
     pub(crate) zone: Option<u64>,
     #[serde(default)]

@@ -19,6 +19,9 @@ pub(crate) trait Security: Send + Sync {
     /// Whether connections can be accepted.
     fn has_certificate(&self) -> bool;
 
+    /// Whether a peer must present a certificate of a trusted authority.
+    fn requires_certificates(&self) -> bool;
+
     /// When the first of its own certificates expires, in seconds since 1970.
     fn expires_at(&self) -> Option<i64>;
 

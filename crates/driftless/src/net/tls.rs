@@ -31,6 +31,10 @@ impl Security for Tls {
         Self::has_certificate(self)
     }
 
+    fn requires_certificates(&self) -> bool {
+        self.requires_client_certificate()
+    }
+
     fn reload_changed_files(&self) -> io::Result<()> {
         Self::reload_changed_files(self)
     }

@@ -8,14 +8,15 @@ use crate::net::inquiry::{
 use crate::operations::choice::despite_difference;
 use driftless_node::health::StateProblem;
 use driftless_node::machine::StateMachine;
-use driftless_node::raft::{Config, NodeId, Role, Zone};
-use driftless_node::{MemberKind, RequestError};
+use driftless_node::raft::{NodeId, Role, Zone};
+use driftless_node::{MemberKind, NodeOptions, RequestError, join_refusal};
 use driftless_url::share_address;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep};
 
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(30);
 const APPLY_POLL: Duration = Duration::from_millis(5);
 
 /// Answers the inquiries at one member.
@@ -26,12 +27,16 @@ pub(crate) struct Respondent<M: StateMachine> {
     cluster: ClusterId,
     zone: Zone,
     commit_zones_min: usize,
+    allows_joins: bool,
+    /// When a refused join was last logged. The caller repeats it ten times in a second.
+    refusal_logged_at: Mutex<Option<Instant>>,
     /// Held during an addition, because two callers may ask for the same ID.
     adding: Mutex<()>,
 }
 
 impl<M: StateMachine> Respondent<M> {
-    pub(crate) fn new(handle: &Handle<M>, cluster: ClusterId, config: &Config) -> Arc<Self> {
+    pub(crate) fn new(handle: &Handle<M>, cluster: ClusterId, options: &NodeOptions) -> Arc<Self> {
+        let config = &options.raft;
         let timeout = Duration::from_micros(config.election_timeout_us).min(INQUIRY_TIMEOUT / 3);
         Arc::new(Self {
             handle: handle.with_timeout(timeout),
@@ -39,6 +44,8 @@ impl<M: StateMachine> Respondent<M> {
             cluster,
             zone: config.zone,
             commit_zones_min: config.commit_zones_min,
+            allows_joins: options.allows_joins,
+            refusal_logged_at: Mutex::new(None),
             adding: Mutex::new(()),
         })
     }
@@ -60,9 +67,22 @@ impl<M: StateMachine> Respondent<M> {
             return Ok(Standing::OtherCluster);
         }
         if let Some((id, address)) = question.learner {
+            if !self.allows_joins {
+                return Err(self.refuse_join(NodeId(id), &address).await);
+            }
             self.add_learner(NodeId(id), address).await?;
         }
         Ok(Standing::Member(self.view().await))
+    }
+
+    async fn refuse_join(&self, id: NodeId, address: &str) -> String {
+        let refusal = join_refusal(id, address);
+        let mut logged_at = self.refusal_logged_at.lock().await;
+        if logged_at.is_none_or(|at| at.elapsed() >= REFUSAL_INTERVAL) {
+            *logged_at = Some(Instant::now());
+            log::warn!("{refusal}");
+        }
+        refusal
     }
 
     async fn view(&self) -> MemberView {
@@ -83,6 +103,8 @@ impl<M: StateMachine> Respondent<M> {
             removed: members.removed.iter().map(|id| id.0).collect(),
             problem: handle.readiness_after(barrier).err().map(|why| why.to_string()),
             state_problems: state_problems.map(|(id, problem)| (id.0, problem as u8)).collect(),
+            bootstrap: handle.shared.views.lineage.borrow().bootstrap.0,
+            last_entry: status.last.index.0,
             zone: Some(self.zone.0),
             commit_zones_min: self.commit_zones_min,
             ..MemberView::default()

@@ -23,6 +23,8 @@ use tokio::time::timeout;
 const JOINING: &str = "joining";
 /// A join that has not ended logs its reason at this interval.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
+/// A member that has not even been added says so earlier, because it may wait for an operator.
+const FIRST_WARNING_AFTER: Duration = Duration::from_secs(5);
 
 /// Why a new member cannot join. Neither the cluster nor the directory was changed.
 #[derive(Debug, thiserror::Error)]
@@ -96,14 +98,19 @@ pub(crate) fn recorded(directory: &Path) -> io::Result<Option<BTreeMap<NodeId, S
 pub(crate) async fn complete(
     directory: PathBuf,
     node_id: NodeId,
+    address: String,
     mut members: watch::Receiver<Members>,
 ) {
     log::info!("member {node_id} asks the cluster to add it");
     let is_voter = |members: &Members| {
         members.members.get(&node_id).is_some_and(|member| member.kind == MemberKind::Voter)
     };
-    while timeout(WARNING_INTERVAL, members.wait_for(is_voter)).await.is_err() {
-        warn_of_delay(node_id, &members.borrow());
+    let mut patience = FIRST_WARNING_AFTER;
+    while timeout(patience, members.wait_for(is_voter)).await.is_err() {
+        if patience == WARNING_INTERVAL || !members.borrow().members.contains_key(&node_id) {
+            warn_of_delay(node_id, &address, &members.borrow());
+        }
+        patience = WARNING_INTERVAL;
     }
     if !is_voter(&members.borrow()) {
         return;
@@ -118,7 +125,7 @@ pub(crate) async fn complete(
     let _ = tokio::task::spawn_blocking(remove).await;
 }
 
-fn warn_of_delay(node_id: NodeId, members: &Members) {
+fn warn_of_delay(node_id: NodeId, address: &str, members: &Members) {
     if members.members.contains_key(&node_id) {
         log::warn!(
             "member {node_id} is still a learner: the leader promotes it once it is close behind, \
@@ -127,8 +134,10 @@ fn warn_of_delay(node_id: NodeId, members: &Members) {
         );
     } else {
         log::warn!(
-            "member {node_id} has not applied its own addition yet: check that the cluster has a \
-             leader, and that the other members can reach this one"
+            "member {node_id} has not been added yet: run `driftless app add {} {address}` on a member, unless the \
+             members' program calls `Builder::allow_joins`; also check that the cluster has a leader, and that the \
+             other members can reach this one",
+            node_id.0
         );
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod metered;
 pub(crate) mod recover;
 pub(crate) mod release;
 pub(crate) mod restore;
+pub(crate) mod second_cluster;
 pub(crate) mod snapshot_thread;
 pub(crate) mod whole_file;
 

@@ -13,6 +13,7 @@ fn builder(cluster: &Cluster, pod: usize) -> Builder<Recorder> {
     let directory = cluster.directory_of(pod as u64 + 1);
     Builder::at_address(&cluster.addresses[pod], "test", directory, Recorder::default())
         .members(&cluster.addresses[..INITIAL])
+        .allow_joins()
         .options((cluster.options)(NodeId(1)))
 }
 

@@ -1,6 +1,7 @@
 //! Members that add themselves through one address, and that leave.
 
 use crate::support::{Cluster, Recorder, contents, fast_elections, soon};
+use driftless::internal::{Request, ask};
 use driftless::raft::ChangeRefusal;
 use driftless::{
     Builder, Handle, JoinError, LookupError, MemberKind, NodeId, RequestError, Role, Running,
@@ -20,7 +21,7 @@ fn founded(founders: usize) -> (Cluster, Vec<Running<Recorder>>) {
 
 /// A member that knows only its own address.
 fn own(cluster: &Cluster, id: u64) -> Builder<Recorder> {
-    at_address_of(cluster, id, id)
+    at_address_of(cluster, id, id).allow_joins()
 }
 
 fn at_address_of(cluster: &Cluster, id: u64, other: u64) -> Builder<Recorder> {
@@ -117,6 +118,56 @@ async fn an_interrupted_join_continues_and_a_complete_one_is_not_repeated() {
     assert_eq!(first.members().members[&NodeId(4)].kind, MemberKind::Learner);
     assert!(!cluster.directory_of(4).join("joining").exists());
     stop(running.into_iter().chain([new])).await;
+}
+
+#[tokio::test]
+async fn by_default_a_process_joins_only_after_an_operator_has_added_it() {
+    for has_id in [true, false] {
+        let cluster = Cluster::new(2, fast_elections);
+        let first = at_address_of(&cluster, 1, 1).start().unwrap();
+        first.handle().propose("secret".into(), soon()).await.unwrap();
+        let stranger = if has_id {
+            own(&cluster, 2).join_through(&cluster.addresses[0])
+        } else {
+            Builder::at_address(
+                &cluster.addresses[1],
+                "test",
+                cluster.directory_of(2),
+                Recorder::default(),
+            )
+            .members(&cluster.addresses[..1])
+            .options(fast_elections(NodeId(2)))
+        };
+        let starting = tokio::task::spawn_blocking(|| stranger.start().unwrap());
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert_eq!(first.handle().members().members.len(), 1);
+
+        for _ in 0..2 {
+            ask(&cluster.directory_of(1), Request::Add(2, &cluster.addresses[1])).unwrap();
+        }
+        let new = starting.await.unwrap();
+        becomes(&new.handle(), 2, MemberKind::Voter).await;
+        assert_eq!(contents(&new.handle()).await, ["secret"]);
+        stop([first, new]).await;
+    }
+}
+
+#[tokio::test]
+async fn the_first_member_stays_stopped_after_it_has_lost_its_disk() {
+    let (cluster, mut running) = founded(1);
+    for id in 2..=3 {
+        running.push(own(&cluster, id).join_through(&cluster.addresses[0]).start().unwrap());
+        becomes(&running[id as usize - 1].handle(), id, MemberKind::Voter).await;
+    }
+    running.remove(0).stop().await;
+    std::fs::remove_dir_all(cluster.directory_of(1)).unwrap();
+
+    let empty = own(&cluster, 1).start().unwrap();
+    assert!(empty.handle().propose("lost".into(), soon()).await.is_err());
+    assert!(empty.wait().await.unwrap_err().to_string().contains("keep-cluster"));
+    running[0].handle().propose("kept".into(), soon()).await.unwrap();
+    stop(running).await;
+    assert!(matches!(own(&cluster, 1).start(), Err(StartError::SecondCluster { .. })));
 }
 
 #[tokio::test]
@@ -218,7 +269,7 @@ async fn a_member_needs_a_certificate_to_join_an_encrypted_cluster() {
         Tls::load(TlsOptions::mutual(&issued.certificate, &issued.key, trusted.certificate()))
             .unwrap()
     };
-    let first = own(&cluster, 1).tls(tls(&trusted, "one")).start().unwrap();
+    let first = at_address_of(&cluster, 1, 1).tls(tls(&trusted, "one")).start().unwrap();
     let impatient = || own(&cluster, 2).election_timeout(Duration::from_millis(20));
     for builder in [impatient(), impatient().tls(tls(&other, "two"))] {
         assert!(matches!(refusal(builder, &cluster.addresses[0]), JoinError::Lookup(_)));

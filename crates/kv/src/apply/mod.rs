@@ -13,12 +13,29 @@ use crate::auth::Caller;
 use crate::command::Command;
 use crate::encoding::DecodeError;
 use crate::reply::{ApplyError, Reply, Response};
+use crate::response_space::ResponseSpace;
 use crate::store::StoreState;
+use bytes::Bytes;
+use driftless_machine::KEPT_REPLY_BYTES_MAX;
 
 /// A command, and the user who sent it.
 pub(crate) type Decoded = Result<(Command, Option<Caller>), DecodeError>;
 
-pub(crate) fn apply(state: &mut StoreState, command: Decoded) -> Reply {
+/// Stands for a reply that is too long to be kept for a retry.
+static OMITTED_REPLY: [u8; KEPT_REPLY_BYTES_MAX + 1] = [0; KEPT_REPLY_BYTES_MAX + 1];
+
+/// Returns the encoded reply. A long one is built only if a client of this member awaits it.
+pub(crate) fn apply(state: &mut StoreState, command: Decoded, is_awaited: bool) -> Bytes {
+    let mut space = ResponseSpace::new(is_awaited);
+    let reply = execute(state, command, &mut space);
+    if space.is_omitted() && reply.0.is_ok() {
+        Bytes::from_static(&OMITTED_REPLY)
+    } else {
+        reply.encode()
+    }
+}
+
+fn execute(state: &mut StoreState, command: Decoded, space: &mut ResponseSpace) -> Reply {
     let Ok((command, caller)) = command else {
         return Reply(Err(ApplyError::Malformed));
     };
@@ -32,11 +49,11 @@ pub(crate) fn apply(state: &mut StoreState, command: Decoded) -> Reply {
         return Reply(Err(error));
     }
     Reply(match command {
-        Command::Put(put) => state.apply_put(&put).map(Response::Put),
+        Command::Put(put) => state.apply_put(&put, space).map(Response::Put),
         Command::DeleteRange(delete) => {
-            Ok(Response::DeleteRange(state.apply_delete_range(&delete)))
+            Ok(Response::DeleteRange(state.apply_delete_range(&delete, space)))
         }
-        Command::Txn(txn) => state.apply_txn(&txn).map(Response::Txn),
+        Command::Txn(txn) => state.apply_txn(&txn, space).map(Response::Txn),
         Command::Compact(compact) => state.compact(compact.revision).map(Response::Compact),
         Command::Publish(attributes) => {
             state.members.insert(attributes.id, attributes);
@@ -52,6 +69,10 @@ pub(crate) fn apply(state: &mut StoreState, command: Decoded) -> Reply {
             Err(error) => Err(error.into()),
         },
         Command::Alarm { alarm, is_raised } => Ok(state.apply_alarm(alarm, is_raised)),
+        Command::Renew(renewal) => {
+            state.renew(renewal);
+            Ok(Response::Published)
+        }
         Command::Standby(standby) => state.apply_standby(standby),
     })
 }

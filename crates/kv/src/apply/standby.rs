@@ -26,6 +26,7 @@ impl StoreState {
             Command::Standby(_)
             | Command::Alarm { .. }
             | Command::Compact(_)
+            | Command::Renew(_)
             | Command::Publish(_)
             | Command::Declare { .. } => None,
             // A lessor stops when its commands have no effect.

@@ -9,26 +9,27 @@ use crate::command::{
     TxnRequest,
 };
 use crate::key_value::RangeEnd;
-use crate::range::ResponseSpace;
 use crate::reply::{
     ApplyError, DeleteRangeResponse, PutResponse, RangeResponse, ReadError, ResponseOp, TxnResponse,
 };
+use crate::response_space::ResponseSpace;
 use crate::store::record::Record;
 use crate::store::{At, Copier, Revision, StoreState, key_value};
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-/// How much the ranges of a transaction may return.
-const RESPONSE_BYTES_MAX: usize = 256 << 20;
-
 impl StoreState {
     /// Executes a put.
-    pub(crate) fn apply_put(&mut self, put: &PutRequest) -> Result<PutResponse, ApplyError> {
+    pub(crate) fn apply_put(
+        &mut self,
+        put: &PutRequest,
+        space: &mut ResponseSpace,
+    ) -> Result<PutResponse, ApplyError> {
         // Like etcd, check the lease first here, but last in transactions.
         self.check_lease(put)?;
         self.check_ignored(put)?;
         let mut revision = self.begin();
-        let response = self.run_put(&mut revision, put);
+        let response = self.run_put(&mut revision, put, space);
         self.operations.add_group(|group| group.add_put(put));
         self.commit(revision);
         Ok(response)
@@ -38,26 +39,30 @@ impl StoreState {
     pub(crate) fn apply_delete_range(
         &mut self,
         delete: &DeleteRangeRequest,
+        space: &mut ResponseSpace,
     ) -> DeleteRangeResponse {
         let mut revision = self.begin();
-        let response = self.run_delete_range(&mut revision, delete);
+        let response = self.run_delete_range(&mut revision, delete, space);
         self.operations.add_group(|group| group.add_delete(delete));
         self.commit(revision);
         response
     }
 
     /// Executes a transaction.
-    pub(crate) fn apply_txn(&mut self, txn: &TxnRequest) -> Result<TxnResponse, ApplyError> {
+    pub(crate) fn apply_txn(
+        &mut self,
+        txn: &TxnRequest,
+        space: &mut ResponseSpace,
+    ) -> Result<TxnResponse, ApplyError> {
         let mut path = Vec::new();
         self.decide(txn, &mut path);
         self.check_puts(txn, &mut path.iter())?;
         self.check_ranges(txn, &mut path.iter())?;
         let mut revision = self.begin();
-        let mut space = ResponseSpace::new(RESPONSE_BYTES_MAX);
-        let mut response = self.run_txn(&mut revision, txn, &mut path.iter(), &mut space);
+        let mut response = self.run_txn(&mut revision, txn, &mut path.iter(), space);
         self.operations.add_txn(txn, &response);
         self.commit(revision);
-        if space.is_exceeded {
+        if space.is_exceeded() {
             return Err(ApplyError::ResponseTooLarge);
         }
         response.revision = self.revision;
@@ -183,11 +188,11 @@ impl StoreState {
             responses.push(match op {
                 RequestOp::Range(range) => {
                     let now = self.revision + i64::from(revision.subs > 0);
-                    ResponseOp::Range(space.read(|| self.range(range, now)))
+                    ResponseOp::Range(self.range(range, now, space))
                 }
-                RequestOp::Put(put) => ResponseOp::Put(self.run_put(revision, put)),
+                RequestOp::Put(put) => ResponseOp::Put(self.run_put(revision, put, space)),
                 RequestOp::DeleteRange(delete) => {
-                    ResponseOp::DeleteRange(self.run_delete_range(revision, delete))
+                    ResponseOp::DeleteRange(self.run_delete_range(revision, delete, space))
                 }
                 RequestOp::Txn(nested) => {
                     ResponseOp::Txn(self.run_txn(revision, nested, path, space))
@@ -198,7 +203,12 @@ impl StoreState {
         TxnResponse { revision: 0, succeeded, responses }
     }
 
-    fn run_put(&mut self, revision: &mut Revision, put: &PutRequest) -> PutResponse {
+    fn run_put(
+        &mut self,
+        revision: &mut Revision,
+        put: &PutRequest,
+        space: &mut ResponseSpace,
+    ) -> PutResponse {
         let mut prev_kv = None;
         let mut lease = put.lease;
         let mut kept = None;
@@ -211,7 +221,7 @@ impl StoreState {
             if put.ignore_value {
                 kept = previous.value.map(|value| value.load().into_owned());
             }
-            prev_kv = put.prev_kv.then(|| key_value(&previous));
+            prev_kv = (put.prev_kv && space.add_previous(&previous)).then(|| key_value(&previous));
         }
         self.put(revision, &put.key, kept.as_deref().unwrap_or(&put.value), lease);
         PutResponse { revision: revision.main, prev_kv }
@@ -221,11 +231,12 @@ impl StoreState {
         &mut self,
         revision: &mut Revision,
         delete: &DeleteRangeRequest,
+        space: &mut ResponseSpace,
     ) -> DeleteRangeResponse {
         let mut copier = Copier::default();
         let end = RangeEnd::from_range_end(&delete.range_end);
         let deleted = self.delete_range(revision, &delete.key, end, |record| {
-            if delete.prev_kv {
+            if delete.prev_kv && space.add_previous(record) {
                 copier.push(record, true);
             }
         });
@@ -246,12 +257,12 @@ impl Reads<'_> {
     /// Executes it. `read` must read the state in which it was decided.
     pub(crate) fn run(
         self,
-        mut read: impl FnMut(&RangeRequest) -> RangeResponse,
+        mut read: impl FnMut(&RangeRequest, &mut ResponseSpace) -> RangeResponse,
     ) -> Result<TxnResponse, ReadError> {
-        let mut space = ResponseSpace::new(RESPONSE_BYTES_MAX);
-        let mut read = |range: &RangeRequest| space.read(|| read(range));
+        let mut space = ResponseSpace::new(true);
+        let mut read = |range: &RangeRequest| read(range, &mut space);
         let response = run_reads(self.txn, &mut self.path.iter(), &mut read);
-        if space.is_exceeded {
+        if space.is_exceeded() {
             return Err(ReadError::ResponseTooLarge);
         }
         Ok(TxnResponse { revision: self.revision, ..response })

@@ -278,11 +278,11 @@ impl Permission {
 }
 
 impl TokenKey {
-    pub(super) fn encode(self, out: &mut Encoder) {
+    pub(crate) fn encode(self, out: &mut Encoder) {
         out.bytes(&self.0);
     }
 
-    pub(super) fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
+    pub(crate) fn decode(input: &mut Decoder<'_>) -> Result<Self, DecodeError> {
         let key = input.bytes()?[..].try_into();
         key.map(Self).map_err(|_| input.unknown("length of a key"))
     }

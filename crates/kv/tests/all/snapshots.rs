@@ -3,7 +3,10 @@
 
 use crate::support::{all_events, apply, do_compact, do_delete, do_put, range, snapshot};
 use bytes::Bytes;
-use driftless_kv::{Command, MemberAttributes, MemberIntent, RangeRequest, Response, Store};
+use driftless_kv::auth::TokenKey;
+use driftless_kv::{
+    Command, MemberAttributes, MemberIntent, RangeRequest, Renewal, Response, Store,
+};
 use driftless_machine::{RestoreError, StateMachine};
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -206,4 +209,32 @@ fn the_store_knows_the_size_of_its_snapshot() {
     }
     let bytes = snapshot(&mut store, 1 << 20).len() as u64;
     assert!(store.snapshot_bytes().abs_diff(bytes) < bytes / 20, "{bytes}");
+}
+
+#[test]
+fn a_renewed_store_is_restored_before_and_after_its_next_write() {
+    const NEW: i64 = 1_800_000_000_000_000;
+    for keys in [0, 3] {
+        let mut store = Store::new();
+        for key in 0..keys {
+            do_put(&mut store, &key.to_string(), "value");
+        }
+        let (old_revision, key) = (store.reader().revision(), TokenKey([0; 32]));
+        for new_revision in [NEW, NEW + 5] {
+            apply(
+                &mut store,
+                Command::Renew(Renewal { old_revision, new_revision, old_key: key, new_key: key }),
+            )
+            .unwrap();
+        }
+
+        for revision in NEW..NEW + 2 {
+            let mut restored = Store::new();
+            restored.restore(&mut &snapshot(&mut store, 1 << 16)[..]).unwrap();
+            assert_eq!(restored.reader().revision(), revision);
+            assert_eq!(restored.reader().hash(0), store.reader().hash(0));
+            assert!(restored.reader().events(NEW - 1, 1, 1).is_err());
+            do_put(&mut store, "later", "value");
+        }
+    }
 }

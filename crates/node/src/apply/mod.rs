@@ -140,6 +140,13 @@ impl Applier {
         commands.chain(self.ticks.later_entries())
     }
 
+    /// The commands of the current batch that belong to `session`, counted from 0.
+    pub(crate) fn commands_of(&self, session: Option<SessionId>) -> Vec<usize> {
+        let admitted = self.outstanding.iter().flat_map(|it| &it.admitted);
+        let commands = admitted.filter(|it| it.is_fresh).enumerate();
+        commands.filter(|(_, it)| Some(it.session) == session).map(|(number, _)| number).collect()
+    }
+
     /// The Raft algorithm allows to apply the entries up to `last`.
     pub(crate) fn allow(&mut self, last: Index) {
         self.target = self.target.max(last);

@@ -18,14 +18,12 @@
 use crate::envelope::{Envelope, OpenSession, SessionId};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_codec::wire::{DecodeError, Reader, put_bytes};
+use driftless_machine::KEPT_REPLY_BYTES_MAX;
 use driftless_raft::{NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// How far a sequence number may be above the lowest unanswered one.
 pub(crate) const WINDOW_MAX: u64 = 1 << 17;
-/// A longer reply is not stored. A later retry learns that the command was applied, but not the
-/// reply.
-const REPLY_BYTES_MAX: usize = 64 << 10;
 /// The maximum size of all replies together. If it is exceeded, replies are dropped until an
 /// eighth of it is free. All members must use the same value, because it affects the replicated
 /// state.
@@ -311,7 +309,7 @@ impl Session {
     fn record(&mut self, sequence: u64, reply: &Bytes) {
         let Some(at) = sequence.checked_sub(self.lowest) else { return };
         let at = at as usize;
-        let is_kept = reply.len() <= REPLY_BYTES_MAX;
+        let is_kept = reply.len() <= KEPT_REPLY_BYTES_MAX;
         let slot = if is_kept { Slot::Done(reply.clone()) } else { Slot::DoneWithoutReply };
         self.reply_bytes += slot.reply_bytes();
         if self.window.len() < at {

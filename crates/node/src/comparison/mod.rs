@@ -212,12 +212,14 @@ impl Comparer {
         self.is_setting_aside() || self.stage == ComparisonStage::Recovering
     }
 
-    /// Freezes the state as of `applied`, for a digest or to set it aside.
+    /// Freezes the state as of `applied`, for a digest or to set it aside. Only the state of a program with the agreed
+    /// versions `is_comparable`.
     pub(crate) fn freeze(
         &mut self,
         now: Time,
         member: NodeId,
         applied: Index,
+        is_comparable: bool,
         machine: &mut impl StateMachine,
     ) -> Option<ComparisonJob> {
         match self.stage {
@@ -235,8 +237,8 @@ impl Comparer {
                 self.due_at = now.after(interval_us.unwrap_or(u64::MAX));
                 self.suspicion.compare(now, self.interval_us.unwrap_or(0));
 
-                // A real digest of this state would judge the next replay.
-                if self.verdict.replay_mismatch.is_some() {
+                // A real digest of a refuted state would judge the next replay.
+                if self.verdict.replay_mismatch.is_some() || !is_comparable {
                     let digest = void_digest(member);
                     self.report(now, ComparisonEntry::Digest { at: applied, member, digest });
                     return None;

@@ -44,7 +44,7 @@ impl Node {
         } else if self.may_save_snapshot() && self.knows_members() {
             self.save_snapshot(actions);
         }
-        if !self.lifecycle.is_stopping() {
+        if !self.lifecycle.has_drained() {
             self.apply_next_batch(actions);
         }
     }
@@ -108,7 +108,7 @@ impl Node {
         if self.applier.is_busy()
             || self.is_paused_for_comparison()
             || self.storage.repair.lacks_snapshot()
-            || self.lifecycle.is_stopping()
+            || self.lifecycle.has_drained()
         {
             self.applier.keep_read_ahead(entries);
             return;

@@ -7,12 +7,24 @@ use crate::peers::dialling::MembershipView;
 use crate::port::Action;
 use bytes::Bytes;
 use driftless_codec::{EntryKind, PeerAddress, PeerFrame};
-use driftless_raft::{Message, Moment, NodeId, Position, Role};
+use driftless_raft::{Index, Message, Moment, NodeId, Position, Role, Time};
 
 impl Node {
     /// The identity of the cluster of this member. [`Action::MembersChanged`] announces each change.
     pub fn lineage(&self) -> Lineage {
         self.peers.lineage(MembershipView::of(&self.raft, self.applier.members(), &self.options))
+    }
+
+    /// The only initial member may have lost the disk of a cluster that has grown, so it first listens for that cluster.
+    pub(super) fn prepare_sole_bootstrap(&mut self, now: Time) {
+        let is_sole = self.raft.membership().iter().eq([self.raft.id()]);
+        self.peers.has_begun_alone = is_sole && self.raft.last().index == Index(0);
+        self.peers.replaces_earlier_cluster = self.options.replaces_earlier_cluster;
+
+        let listen_us = self.options.first_listen_us;
+        if self.peers.has_begun_alone && !self.options.replaces_earlier_cluster && listen_us > 0 {
+            self.lifecycle.listens_until = Some(now.after(listen_us));
+        }
     }
 
     /// Whether this member, whose log is empty, handles a frame that could decide to which cluster it belongs.

@@ -38,7 +38,7 @@ impl Node {
             ClientRequest::ChooseState { token, deadline } => {
                 self.choices.add(moment.now, token, deadline)
             }
-            ClientRequest::PrepareStop { token } => self.prepare_stop(token, actions),
+            ClientRequest::PrepareStop { token } => self.prepare_stop(moment.now, token, actions),
             ClientRequest::Propose { token, command, deadline } => {
                 let (bytes, bytes_max) = (command.len(), self.command_bytes_max());
                 let taken = if bytes > bytes_max {
@@ -113,7 +113,9 @@ impl Node {
 
         self.requests.proposals.submit_initial();
         let leader = self.raft.leader();
-        if leader == Some(self.raft.id()) {
+        if self.lifecycle.is_stopping() {
+            self.refuse_forwarded(ForwardRefusal::NotLeader, actions);
+        } else if leader == Some(self.raft.id()) {
             self.propose(moment, actions);
         } else {
             self.refuse_forwarded(ForwardRefusal::NotLeader, actions);

@@ -47,7 +47,8 @@ impl Node {
             self.comparer.set_aside();
             self.storage.repair.discard_state(applied);
         }
-        let job = self.comparer.freeze(moment.now, self.raft.id(), applied, machine);
+        let is_comparable = self.has_agreed_versions();
+        let job = self.comparer.freeze(moment.now, self.raft.id(), applied, is_comparable, machine);
         if !self.comparer.is_recovering() {
             self.advance_state_machine(actions);
         }
@@ -134,10 +135,11 @@ impl Node {
     }
 
     /// Programs of different versions may encode one state differently, so only those of the agreed
-    /// versions take part. A member without a session is still replaying old comparisons.
+    /// versions take part. A member that was upgraded during a dispute still answers, so that a choice replaces its state.
+    /// A member without a session is still replaying old comparisons.
     pub(super) fn takes_part_in_comparisons(&self) -> bool {
         self.comparer.is_enabled()
-            && self.has_agreed_versions()
+            && (self.has_agreed_versions() || self.comparer.verdict().needs_choice)
             && self.requests.proposals.session().is_some()
             && !self.is_witness()
             && !self.storage.repair.lacks_snapshot()
@@ -211,6 +213,10 @@ impl Node {
             let (connected, takes_part) =
                 (self.connected_voters(), self.takes_part_in_comparisons());
             self.comparer.update_dispute(members, &connected, takes_part, actions);
+            if takes_part && !self.takes_part_in_comparisons() {
+                // The state machine may be waiting to be frozen.
+                self.advance_state_machine(actions);
+            }
         }
         if is_first {
             self.serve_reads(actions);

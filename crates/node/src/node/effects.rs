@@ -179,9 +179,13 @@ impl Node {
     /// Sends the commit notices that no entries have replaced in time.
     pub(super) fn send_due_notices(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.replication.notices.deadline().is_some_and(|deadline| deadline <= now) {
-            for (to, message) in self.replication.notices.take_all() {
-                self.peers.send(to, &PeerFrame::Raft(message), actions);
-            }
+            self.send_held_notices(actions);
+        }
+    }
+
+    pub(super) fn send_held_notices(&mut self, actions: &mut Vec<Action>) {
+        for (to, message) in self.replication.notices.take_all() {
+            self.peers.send(to, &PeerFrame::Raft(message), actions);
         }
     }
 

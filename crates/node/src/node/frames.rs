@@ -188,6 +188,9 @@ impl Node {
         if let Message::Append { leader_commit, .. } = message {
             self.comparer.note_leader_commit(leader_commit);
         }
+        if self.lifecycle.is_stopping() && !self.refuse_new_commands(&mut message, &mut entries) {
+            return;
+        }
         self.drop_unfitting(moment.now, from, &mut message, &mut entries, actions);
         let acknowledged = self.acknowledged_by(&message);
         self.timekeeper.received(moment.now, &entries);
@@ -199,6 +202,25 @@ impl Node {
             self.peers.identities.record_acknowledged(from, term, stored, commit_index);
         }
         self.serve_reads(actions);
+    }
+
+    /// How many of the first `entries` of an append this member has already.
+    pub(super) fn held_entries(&self, message: &Message, entries: &[Entry]) -> usize {
+        let Message::Append { prev_log, runs, .. } = message else { return entries.len() };
+        let first_missing = self.raft.log_terms().first_missing(runs);
+        first_missing.map_or(entries.len(), |first| (first.0 - prev_log.index.0 - 1) as usize)
+    }
+
+    /// Makes an append look as if the leader had sent only its first `count` entries.
+    pub(super) fn shorten_append(message: &mut Message, entries: &mut Vec<Entry>, count: usize) {
+        let Message::Append { prev_log, runs, memberships, leader_commit, .. } = message else {
+            return;
+        };
+        let last = Index(prev_log.index.0 + count as u64);
+        entries.truncate(count);
+        runs.cut_after(last);
+        memberships.cut_after(last);
+        *leader_commit = (*leader_commit).min(last);
     }
 
     /// The state that the sender of a message must have on disk to send it: its term and, if this

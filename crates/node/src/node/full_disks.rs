@@ -5,7 +5,7 @@ use crate::port::{Action, Report};
 use crate::storage::log_space::{FreesSpace, FullDisks, entry_bytes};
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::Room;
-use driftless_raft::{Index, Message, Moment, NodeId, Role, Time};
+use driftless_raft::{Message, Moment, NodeId, Role, Time};
 
 impl Node {
     /// Sets the function that recognises commands that free space, such as deletions. These
@@ -92,16 +92,11 @@ impl Node {
         entries: &mut Vec<Entry>,
         actions: &mut Vec<Action>,
     ) {
-        let Message::Append { term, prev_log, runs, memberships, leader_commit, .. } = message
-        else {
-            return;
-        };
-        let first_missing = self.raft.log_terms().first_missing(runs);
-        let held =
-            first_missing.map_or(entries.len(), |first| (first.0 - prev_log.index.0 - 1) as usize);
+        let Message::Append { term, .. } = *message else { return };
+        let held = self.held_entries(message, entries);
         let fitting = held + self.storage.space.fitting(&entries[held..]);
         if self.storage.space.is_low()
-            && (self.storage.space.is_report_due(now, *term) || fitting < entries.len())
+            && (self.storage.space.is_report_due(now, term) || fitting < entries.len())
         {
             self.peers.send(from, &PeerFrame::DiskFull, actions);
         }
@@ -109,12 +104,8 @@ impl Node {
             return;
         }
         self.claim_space_for(&entries[fitting..], actions);
-        entries.truncate(fitting);
-        let last = Index(prev_log.index.0 + fitting as u64);
-        self.storage.space.dropped(now, last.next());
-        runs.cut_after(last);
-        memberships.cut_after(last);
-        *leader_commit = (*leader_commit).min(last);
+        self.storage.space.dropped(now, entries[fitting].position.index);
+        Self::shorten_append(message, entries, fitting);
     }
 
     pub(super) fn claim_space_for(&mut self, entries: &[Entry], actions: &mut Vec<Action>) {

@@ -6,7 +6,7 @@
 //! effect, and their replies are ignored.
 
 use crate::node::Node;
-use crate::port::{Action, MemberChange};
+use crate::port::{Action, MemberChange, Report};
 use crate::retry::RETRY_AFTER_US;
 use driftless_codec::PeerFrame;
 use driftless_raft::{Change, Index, Membership, Moment, NodeId, Time};
@@ -28,7 +28,7 @@ impl Node {
         self.lifecycle.joining = Some(Joining::default());
     }
 
-    /// Refuses nodes that add themselves, for an application that checks the permission to add members.
+    /// Refuses the connections of nodes that cannot be members.
     ///
     /// Also refuses former members before their removal is applied again after a restart. After a
     /// recovery from one survivor, they may have a leader whose entries would replace that removal.
@@ -74,11 +74,14 @@ impl Node {
     }
 
     /// `peer`, which is not a member, asks to be added as a learner.
-    pub(super) fn on_join_request(&mut self, now: Time, peer: NodeId) {
-        if let Some(address) = self.peers.reported_address(peer) {
-            let contacts = BTreeMap::from([(peer, address.to_owned())]);
+    pub(super) fn on_join_request(&mut self, now: Time, peer: NodeId, actions: &mut Vec<Action>) {
+        let Some(address) = self.peers.reported_address(peer).map(str::to_owned) else { return };
+        if self.options.allows_joins {
+            let contacts = BTreeMap::from([(peer, address)]);
             let change = MemberChange { contacts, ..Change::AddLearner(peer).into() };
             self.changes.submit_for_peer(change, now.after(ADDITION_TIMEOUT_US));
+        } else {
+            actions.push(Action::Report(Report::JoinRefused { peer, address }));
         }
     }
 }

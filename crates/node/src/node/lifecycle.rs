@@ -1,7 +1,7 @@
 //! The lifecycle of a node, from its start to its end.
 
 use crate::node::joining::Joining;
-use crate::port::RequestToken;
+use crate::node::stopping::Stopping;
 use driftless_raft::{Index, Time};
 
 /// The phase of a node, and what it will do later.
@@ -10,6 +10,8 @@ pub(super) struct Lifecycle {
     phase: Phase,
     /// When to check deadlines and retries next; `None` if there are none.
     pub(super) housekeeping_at: Option<Time>,
+    /// Set while the only initial member listens for an earlier cluster. It holds no election before this time.
+    pub(super) listens_until: Option<Time>,
     /// When this member stops because it was removed.
     pub(super) stops_at: Option<Time>,
     /// Whether this member has received data in the form for witnesses, before it knew that it is a
@@ -17,8 +19,8 @@ pub(super) struct Lifecycle {
     pub(super) joins_as_witness: bool,
     /// Set while this member adds itself to the cluster.
     pub(super) joining: Option<Joining>,
-    /// Set once a graceful stop has begun: the requests that wait for the last snapshot.
-    pub(super) stop_requests: Option<Vec<RequestToken>>,
+    /// Set once a graceful stop has begun.
+    pub(super) stopping: Option<Stopping>,
     /// The end of the last batch with a command or a tick.
     pub(super) last_change: Option<Index>,
 }
@@ -51,7 +53,12 @@ impl Lifecycle {
     }
 
     pub(super) fn is_stopping(&self) -> bool {
-        self.stop_requests.is_some()
+        self.stopping.is_some()
+    }
+
+    /// Whether this member is stopping, and applies no further batch.
+    pub(super) fn has_drained(&self) -> bool {
+        self.stopping.as_ref().is_some_and(|stopping| stopping.drains_until.is_none())
     }
 
     pub(super) fn has_stopped(&self) -> bool {

@@ -162,7 +162,7 @@ impl Node {
         let answer = if self.raft.membership().contains(peer) {
             self.start_change(moment, changes, forced, actions)
         } else if changes == [Change::AddLearner(peer)] && !self.peers.is_closed() {
-            return self.on_join_request(moment.now, peer);
+            return self.on_join_request(moment.now, peer, actions);
         } else {
             Err(ChangeRefusal::NotLeader { leader: None })
         };

@@ -135,12 +135,13 @@ impl Node {
             return false;
         }
 
-        let is_repairing = self.storage.repair.is_repairing();
+        let has_no_timers =
+            self.storage.repair.is_repairing() || self.lifecycle.listens_until.is_some();
         self.storage.stalls.was_paused(now, || match host_was_paused {
             // A busy host serves its members late, so only the host can tell a pause.
             Some(true) => Some(Time(0)),
             Some(false) => None,
-            None if is_repairing => self.lifecycle.housekeeping_at,
+            None if has_no_timers => self.lifecycle.housekeeping_at,
             None => self.raft.deadline().into_iter().chain(self.lifecycle.housekeeping_at).min(),
         })
     }
@@ -166,7 +167,7 @@ impl Node {
         self.report_refusal(moment.now, actions);
 
         self.flush_requests(moment, actions);
-        self.advance_stop(actions);
+        self.advance_stop(moment.now, actions);
         self.take_snapshot_turns(moment.now, actions);
 
         // The timers come last, because they depend on what still waits.
@@ -213,6 +214,7 @@ impl Node {
         let deadlines = [
             self.raft_deadline(),
             self.lifecycle.housekeeping_at,
+            self.lifecycle.stopping.as_ref().and_then(|stopping| stopping.drains_until),
             self.storage.stalls.deadline(self.raft.role()),
             self.replication.notices.deadline(),
             self.comparison_deadline(),
@@ -223,9 +225,12 @@ impl Node {
         deadlines.into_iter().flatten().min()
     }
 
-    /// The deadline of the algorithm. Its timers do not run while the log is being repaired.
+    /// The deadline of the algorithm. Its timers do not run while the log is being repaired, or while the member listens.
     fn raft_deadline(&self) -> Option<Time> {
-        if self.storage.repair.is_repairing() { None } else { self.raft.deadline() }
+        if self.storage.repair.is_repairing() {
+            return None;
+        }
+        self.lifecycle.listens_until.or_else(|| self.raft.deadline())
     }
 
     /// The current status.
@@ -329,6 +334,7 @@ impl Node {
     /// Does the work whose time has come.
     fn wake(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         if self.raft_deadline().is_some_and(|deadline| deadline <= moment.now) {
+            self.lifecycle.listens_until = None;
             self.step(moment, Input::Wake, actions);
             self.serve_reads(actions);
         }
@@ -341,6 +347,7 @@ impl Node {
         self.review_leadership(moment, actions);
         self.look_for_members(moment.now, actions);
         self.advance_comparison(moment, actions);
+        self.advance_stop(moment.now, actions);
 
         if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
             self.do_housekeeping(moment, actions);

@@ -72,7 +72,7 @@ impl Node {
         let proposal = self.take_proposal(moment, tick, is_out_of_space);
         let is_tick_waiting = tick == TickNeed::ForTimer && !proposal.has_tick;
         // Entries that still wait may need more log space.
-        self.claim_space(tick.bytes(), is_tick_waiting, actions);
+        self.claim_space(tick.bytes(), is_tick_waiting, is_out_of_space, actions);
         if proposal.entries.is_empty() {
             return false;
         }
@@ -106,8 +106,7 @@ impl Node {
     /// Takes the waiting entries that fit. The space goes first to this member's session, without which it cannot
     /// propose, and then to the tick, without which no command may follow.
     fn take_proposal(&mut self, moment: Moment, tick: TickNeed, is_out_of_space: bool) -> Proposal {
-        let space = &self.storage.space;
-        let budget = space.budget();
+        let budget = self.storage.space.budget();
         let mut free_bytes = if is_out_of_space { budget.freeing } else { budget.any };
         let mut proposal = Proposal::default();
 
@@ -120,10 +119,17 @@ impl Node {
         let tick_fits = free_bytes >= tick.bytes();
         free_bytes = free_bytes.saturating_sub(tick.bytes());
 
+        // While space is short, forwarded entries must not keep this member's own commands out, nor the reverse.
+        let reserved = self.own_share(is_out_of_space).min(free_bytes);
+        free_bytes -= reserved;
         proposal.forwarded = self.requests.forwarded.take(&mut free_bytes);
+        if !proposal.forwarded.is_empty() || self.requests.forwarded.is_empty() {
+            free_bytes += reserved;
+        }
         let forwarded = proposal.forwarded.iter();
         proposal.entries.extend(forwarded.map(|(_, kind, bytes)| new_entry(*kind, bytes.clone())));
 
+        let space = &self.storage.space;
         let is_allowed = |command: &Bytes| !is_out_of_space || space.frees_space(command);
         let own = self.requests.proposals.take_allowed(free_bytes, is_allowed);
         proposal.own_sequences = own.iter().map(|(sequence, _)| *sequence).collect();
@@ -143,6 +149,16 @@ impl Node {
             proposal.has_tick = true;
         }
         proposal
+    }
+
+    /// The space that forwarded entries leave for the next command of this member. On a full disk, deletions go first.
+    fn own_share(&mut self, is_out_of_space: bool) -> u64 {
+        let proposals = &mut self.requests.proposals;
+        if is_out_of_space || proposals.session().is_none() {
+            0
+        } else {
+            proposals.next_bytes().unwrap_or(0)
+        }
     }
 
     /// Returns whether the algorithm has accepted the proposal. It refuses during a transfer of the leadership.
@@ -173,7 +189,7 @@ impl Node {
     /// When this member must append a tick for a timer.
     pub(super) fn tick_deadline(&self) -> Option<Time> {
         let is_used = self.timekeeper.is_used_at(self.agreed_versions())?;
-        if !is_used || self.raft.role() != Role::Leader {
+        if !is_used || self.raft.role() != Role::Leader || self.lifecycle.is_stopping() {
             return None;
         }
         self.timekeeper.deadline(self.raft.term(), self.applier.applied().index)
@@ -197,9 +213,17 @@ impl Node {
 
     /// Asks the log for the space of the next waiting entry and its tick. Refuses forwarded entries if too many
     /// are waiting.
-    fn claim_space(&mut self, tick_bytes: u64, is_tick_waiting: bool, actions: &mut Vec<Action>) {
-        let next_bytes =
-            self.requests.forwarded.next_bytes().or_else(|| self.requests.proposals.next_bytes());
+    fn claim_space(
+        &mut self,
+        tick_bytes: u64,
+        is_tick_waiting: bool,
+        is_out_of_space: bool,
+        actions: &mut Vec<Action>,
+    ) {
+        let next_bytes = match self.requests.forwarded.next_bytes() {
+            Some(bytes) => Some(bytes + self.own_share(is_out_of_space)),
+            None => self.requests.proposals.next_bytes(),
+        };
         if next_bytes.is_some() || is_tick_waiting {
             let bytes = next_bytes.unwrap_or(0) + tick_bytes;
             actions.extend(self.storage.space.request_claim(bytes).map(Action::Log));

@@ -48,6 +48,9 @@ impl Node {
     /// Makes an idle group cost nothing: it quiesces while members are down, and compares its states
     /// only after commands. To be called before the first event.
     pub fn begin_sharing(&mut self) {
+        // The metadata group keeps a host with a lost disk away.
+        self.lifecycle.listens_until = None;
+        self.peers.has_begun_alone = false;
         self.sharing = Sharing::OnHost {
             pending_bytes_max: self.options.pending_bytes_max,
             was_paused: false,

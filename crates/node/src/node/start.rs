@@ -109,6 +109,7 @@ impl Node {
             raft,
         };
         node.replies.restart(applied.index);
+        node.prepare_sole_bootstrap(moment.now);
         if node.options.is_cluster_closed {
             node.close_cluster();
         }
@@ -122,7 +123,7 @@ impl Node {
 
         if self.storage.repair.is_repairing() {
             self.report_repair(actions);
-        } else {
+        } else if self.lifecycle.listens_until.is_none() {
             self.step(moment, Input::Wake, actions);
         }
         self.advance_state_machine(actions);

@@ -1,13 +1,14 @@
 //! Keeps members with empty data directories from serving as a second cluster (ADR 16).
 //!
 //! Several initial members hold no election while a member of their list answers for an established cluster. A *sole
-//! founder* lists no other member, so it can only learn of that cluster when it is called.
+//! founder* lists no other member, so it can only learn of that cluster when it is called. It listens for such a call
+//! before it bootstraps.
 
 use super::cluster::{KNEW_ANOTHER_DISK, is_bootstrap_of_one};
 use super::{LinkStage, Peers};
 use crate::peers::dialling::MembershipView;
 use crate::port::{Action, StopReason};
-use driftless_codec::frame::HelloReply;
+use driftless_codec::frame::{Hello, HelloReply};
 use driftless_codec::{BootstrapId, Version};
 use driftless_raft::{Index, NodeId};
 
@@ -53,7 +54,22 @@ impl Peers {
     pub(super) fn is_sole_founder(&self, view: MembershipView<'_>) -> bool {
         view.in_force.iter().eq([view.me])
             && view.applied_members.removed().is_empty()
-            && self.lineage(view).is_successor == Some(false)
+            && (self.has_begun_alone || self.lineage(view).is_successor == Some(false))
+    }
+
+    /// Whether the caller has entries of a cluster with this member, although this process has never had a peer.
+    pub(super) fn is_from_earlier_cluster(&self, hello: &Hello, view: MembershipView<'_>) -> bool {
+        self.has_begun_alone
+            && self.is_sole_founder(view)
+            && (hello.cluster_id, hello.to) == (self.identity.cluster_id, view.me)
+            && hello.last > Index(0)
+    }
+
+    /// Stops this sole founder, unless the operator has chosen its cluster.
+    pub(super) fn yield_to(&self, peer: NodeId, actions: &mut Vec<Action>) {
+        if !self.replaces_earlier_cluster {
+            actions.push(Action::Stop(StopReason::SecondCluster { peer }));
+        }
     }
 
     /// Stops a sole founder, if `reply` is from an established cluster that knew another disk in its place.
@@ -68,7 +84,7 @@ impl Peers {
             && BootstrapId(reply.founding).is_complete()
             && self.is_sole_founder(view)
         {
-            actions.push(Action::Stop(StopReason::SecondCluster { peer: reply.node_id }));
+            self.yield_to(reply.node_id, actions);
         }
     }
 }

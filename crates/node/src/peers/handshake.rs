@@ -102,6 +102,12 @@ impl Peers {
     ) -> LinkChange {
         self.record_origin(link, view);
         let caller = hello.node_id;
+        if self.is_from_earlier_cluster(hello, view) {
+            self.reply(link, Some(HelloRefusal::Cluster), hello.version, view, actions);
+            let change = self.end_handshake(link, actions);
+            self.yield_to(caller, actions);
+            return change;
+        }
         if let Some(rejection) = self.check_caller(hello, view) {
             actions.extend(rejection.report.map(Action::Report));
             self.reply(link, Some(rejection.refusal), hello.version, view, actions);
@@ -215,6 +221,10 @@ impl Peers {
             HelloRefusal::Removed => Some(StopReason::Removed),
             HelloRefusal::OlderDisk => Some(StopReason::OlderDisk { peer }),
             HelloRefusal::Incarnation if self.opened_as_replacement.contains(&link) => None,
+            HelloRefusal::Incarnation if self.is_sole_founder(view) => {
+                self.yield_to(peer, actions);
+                None
+            }
             HelloRefusal::Incarnation => {
                 let origin = self.disk(view).origin;
                 // Refusals from before a re-admission must not count after it.

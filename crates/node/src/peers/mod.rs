@@ -83,6 +83,10 @@ pub(crate) struct Peers {
     opened_as_replacement: BTreeSet<LinkId>,
     /// In a closed cluster, the members whose removal was committed before this process started.
     pub(crate) former_members: Option<BTreeSet<NodeId>>,
+    /// Whether this process has started with an empty log, as the only initial member.
+    pub(crate) has_begun_alone: bool,
+    /// Whether the operator has decided that no earlier cluster may stop this member.
+    pub(crate) replaces_earlier_cluster: bool,
 }
 
 /// How a change of links affects the rest of the node.
@@ -132,6 +136,8 @@ impl Peers {
             refused_by: BTreeSet::new(),
             opened_as_replacement: BTreeSet::new(),
             former_members: None,
+            has_begun_alone: false,
+            replaces_earlier_cluster: false,
         }
     }
 

@@ -212,8 +212,8 @@ pub enum RequestError {
     /// The replay of the log has given another state than the log records. Nothing was done.
     #[error(
         "this program replays the log to another state than the members had: run the previous \
-         program, and increase `VERSION` when `apply` changes; to accept the replayed state, run \
-         `driftless app choose-state`"
+         program; when `apply` changes, increase `VERSION`, and keep the old effects while \
+         `context.version()` is older. To accept the replayed state, run `driftless app choose-state`"
     )]
     ReplayMismatch,
     /// No state was chosen, because the members agree, or a majority of them does.

@@ -47,7 +47,14 @@ pub struct NodeOptions {
     /// Addresses of peers whose IDs are not known. A member with data tries them for every peer, if its own address
     /// has changed. The handshake shows which peer answers.
     pub unassigned_addresses: Vec<String>,
-    /// Refuse processes that add themselves as members, for an application that checks the permission to add members.
+    /// Add each process that asks for it as a member. Otherwise, only a member can add another one.
+    pub allows_joins: bool,
+    /// How long the only initial member listens before it bootstraps a cluster. It stops if a member of an earlier cluster
+    /// calls, because it has then lost its disk.
+    pub first_listen_us: u64,
+    /// The operator has decided that the cluster of this member replaces such an earlier one.
+    pub replaces_earlier_cluster: bool,
+    /// Refuse the connections of processes that cannot be members, for an application whose members never add themselves.
     pub is_cluster_closed: bool,
     /// Compare the state that a start gets from the log with the digests that the log records. The start then takes as
     /// much longer as one digest needs.
@@ -74,6 +81,9 @@ impl NodeOptions {
             snapshot_chunk_bytes: 128 << 10,
             compare_every_us: 300_000_000,
             unassigned_addresses: Vec::new(),
+            allows_joins: false,
+            first_listen_us: 1_000_000,
+            replaces_earlier_cluster: false,
             is_cluster_closed: false,
             checks_replay: true,
             is_about_members: |_| false,

@@ -157,6 +157,13 @@ pub enum Report {
     },
     /// A majority of the members that this member knows belongs to one other cluster.
     MajorityInOtherCluster,
+    /// A process has asked to be added as a member, and this member does not allow that.
+    JoinRefused {
+        /// The ID that the process has chosen.
+        peer: NodeId,
+        /// Its peer address.
+        address: String,
+    },
     /// The state of a member differs from that of the majority.
     StateDiffers {
         /// The member, which may be the reporting member.
@@ -413,11 +420,12 @@ impl fmt::Display for Report {
             Self::SnapshotNotSent { to, why, .. } => {
                 write!(f, "sending a snapshot to member {to} failed: {why}")
             }
+            Self::JoinRefused { peer, address } => f.write_str(&join_refusal(*peer, address)),
             Self::StateDiffers { member, at } => write!(
                 f,
                 "the state of member {member} differs from that of the majority at entry {at}: it \
-                 refuses requests until it has recovered from the others; check its memory and its \
-                 disk, and that the state machine is deterministic"
+                 refuses requests until it has recovered from the others; unless you have chosen \
+                 another state, check its memory, its disk, and that the state machine is deterministic"
             ),
             Self::StateAgrees { member } => {
                 write!(f, "member {member} has the state of the majority again")
@@ -445,7 +453,8 @@ impl fmt::Display for Report {
             ),
             Self::DiffersAfterRestore => f.write_str(
                 "this member has loaded a snapshot, and now differs from others: check that \
-                 `App::after_restore` rebuilds every field that is not serialized",
+                 `App::after_restore` rebuilds every field that is not serialized, and that `apply` \
+                 has not changed without a new `VERSION`",
             ),
             Self::ReplayMismatch { at } => write!(
                 f,
@@ -519,4 +528,14 @@ impl From<VersionStatus> for [u32; 4] {
     fn from(VersionStatus { agreed, supported }: VersionStatus) -> Self {
         [agreed.protocol.0.into(), supported.protocol.0.into(), agreed.machine, supported.machine]
     }
+}
+
+/// Explains how the process at `address` can become the member `id`.
+pub fn join_refusal(id: NodeId, address: &str) -> String {
+    let address = address.escape_debug();
+    format!(
+        "the process at {address} is not allowed to join: if it belongs to this cluster, run `driftless \
+         app add {} {address}` on a member, or call `Builder::allow_joins` in the members' program",
+        id.0
+    )
 }

@@ -65,8 +65,8 @@ pub enum StopReason {
         /// The leader.
         leader: NodeId,
     },
-    /// This member has bootstrapped a cluster alone. But a cluster of the same name knew another data directory
-    /// under its ID and address.
+    /// This member has started with an empty disk, as the only initial member. But a cluster of the same name already has
+    /// a member with its ID and address.
     SecondCluster {
         /// The member of that cluster.
         peer: NodeId,
@@ -112,12 +112,11 @@ impl fmt::Display for StopReason {
             ),
             Self::SecondCluster { peer } => write!(
                 f,
-                "this member has bootstrapped a new cluster, but member {peer} belongs to an \
-                 earlier cluster with the same name, which knew another data directory at this \
-                 address. This directory is unchanged, and has only the writes since that \
-                 bootstrap. Do not restart it as it is. To return to the earlier cluster, move this \
-                 directory aside, and start this member as a replacement for a lost disk. To keep \
-                 the new cluster, stop the members of the earlier one"
+                "this member has started a new cluster on an empty disk, but member {peer} belongs \
+                 to an earlier cluster that has the same name, and a member at this address. To \
+                 return to the earlier cluster, move this directory aside, and start this member \
+                 as a replacement for a lost disk. If you have reset the cluster on purpose, run \
+                 `driftless data keep-cluster` on this directory, and start this member again"
             ),
             Self::LeaderLacksCommitted { leader } => write!(
                 f,

@@ -3,12 +3,13 @@
 use super::ignored::ignored_options;
 use super::moved::publish_new_address;
 use super::publish::{attributes, publish};
+use super::renewal::renew;
 use super::start::wait_for_state;
 use super::{etcd, storage};
 use crate::config::MemberConfig;
 use crate::service::Services;
 use driftless::{ClusterId, Handle, NodeId, Tls};
-use driftless_data_dir::data_dir::DataDir;
+use driftless_data_dir::data_dir::{DataDir, PendingRenewal};
 use driftless_data_dir::value_file::PostponedLoading;
 use driftless_kv::Store;
 use tokio::sync::oneshot;
@@ -21,6 +22,7 @@ pub(super) struct FirstDuties {
     pub(super) node_id: NodeId,
     /// Whether the member had data before this start.
     pub(super) had_data: bool,
+    pub(super) renewal: Option<PendingRenewal>,
     /// The values of the snapshot are loaded once the member serves.
     pub(super) postponed_loading: Option<PostponedLoading>,
 }
@@ -33,6 +35,9 @@ impl FirstDuties {
         serves: oneshot::Sender<()>,
     ) {
         let backend = services.backend();
+        if let Some(pending) = self.renewal {
+            renew(backend, pending, &self.data_dir).await;
+        }
         wait_for_state(backend, self.config.corruption_check.before_serving).await;
         services.set_has_state(true);
         let _ = serves.send(());

@@ -1,7 +1,7 @@
 //! `driftless preflight`: the checks of a takeover, beside the running etcd. It changes nothing.
 
 use super::tls::MemberTls;
-use crate::config::{Endpoint, MemberConfig};
+use crate::config::{AllowList, Endpoint, LogOutput, MemberConfig};
 use crate::error::ServeError;
 use crate::takeover::checks::{
     cannot_write, check_files, check_folders, failed, first_view, marks_of_log, space_reservation,
@@ -20,6 +20,9 @@ const ATTEMPTS: usize = 3;
 /// docs/benchmarks/results.md, because many machines are slower.
 const PAUSE_SECONDS: u64 = 1;
 const PAUSE_SECONDS_PER_GB: u64 = 13;
+
+const EMPTY_PASSWORDS: &str =
+    "a user with an empty password can no longer log in: give each such user a password";
 
 /// The results of the checks.
 #[derive(Default)]
@@ -52,6 +55,7 @@ impl Findings {
 /// Checks the member that etcd runs with these options.
 pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     let mut findings = Findings { notes: config.warnings.clone(), ..Findings::default() };
+    findings.notes.extend(changed_defaults(config));
     let tls = findings.check(MemberTls::load_existing(config));
     findings.check(config.auth.load().map_err(ServeError::Config));
     let directory = match directory_of_etcd(config) {
@@ -80,7 +84,12 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
             files.load(&std::env::temp_dir(), true)
         });
         match loaded {
-            Ok(state) => state_bytes = state.snapshot_bytes(),
+            Ok(state) => {
+                state_bytes = state.snapshot_bytes();
+                findings
+                    .notes
+                    .extend(state.is_authentication_enabled().then(|| EMPTY_PASSWORDS.to_owned()));
+            }
             Err(error @ (BackupError::Database { .. } | BackupError::Content { .. }))
                 if files.is_in_use() =>
             {
@@ -123,6 +132,26 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
         PAUSE_SECONDS + files.database_bytes() * PAUSE_SECONDS_PER_GB / 1_000_000_000
     ));
     findings
+}
+
+/// The defaults that are stricter than etcd's, and that these options leave in effect. Those that refuse the options
+/// themselves have ended the command before.
+fn changed_defaults(config: &MemberConfig) -> Vec<String> {
+    let mut notes = Vec::new();
+    if config.cors == AllowList::NONE && config.enable_grpc_gateway {
+        notes.push("web pages of other origins are refused: if a browser calls this member, list its page in --cors");
+    }
+    if config.log.outputs.iter().any(|output| matches!(output, LogOutput::File(_))) {
+        notes.push("only this user can read a new file of --log-outputs: create it yourself if others must read it");
+    }
+    if config.force_new_cluster {
+        notes.push("--force-new-cluster acts at the next start, and is then ignored until a start without it");
+    }
+    notes.push(
+        "a later restore or recovery raises the revision, so that clients list again (docs/operators/backup.md), and a \
+         deletion of more than about 100,000 keys or 64 MiB can cancel their watches (docs/operators/limits.md)",
+    );
+    notes.into_iter().map(str::to_owned).collect()
 }
 
 fn directory_of_etcd(config: &MemberConfig) -> Result<EtcdDir, String> {

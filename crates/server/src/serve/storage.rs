@@ -4,8 +4,8 @@
 use crate::backend::Backend;
 use crate::config::{ConfigError, MemberConfig};
 use crate::error::ServeError;
-use driftless::{NoSurvivor, OpenError, RecoverError, Recovered, StartError, Version, recover};
-use driftless_data_dir::data_dir::{DataDir, Refusal};
+use driftless::{NoSurvivor, RecoverError, Recovered, StartError, Version};
+use driftless_data_dir::data_dir::{DataDir, LastStart, Refusal};
 use std::io;
 use std::time::Duration;
 
@@ -22,9 +22,13 @@ pub(super) fn prepare(
     prepare_log(config, data_dir)
 }
 
-/// Records the quota and the place of the log. A failure does not stop the member, which also starts on a full disk.
+/// Records the quota, `--force-new-cluster` and the place of the log. A failure does not stop the member, which also starts on a full disk.
 pub(super) fn record_options(config: &MemberConfig, data_dir: &DataDir) {
     let _ = data_dir.set_quota(config.quota_backend_bytes.map_or(-1, u64::cast_signed));
+    let start = if config.force_new_cluster { LastStart::Forced } else { LastStart::Ordinary };
+    if let Err(error) = data_dir.set_last_start(start) {
+        log::warn!("cannot record whether this start has --force-new-cluster: {error}");
+    }
     if let Err(error) = data_dir.record_log(config.wal_dir.as_deref()) {
         log::warn!("cannot record the place of the log: {error}");
     }
@@ -36,8 +40,7 @@ fn prepare_log(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeErr
             ServeError::System(io::Error::new(error.kind(), format!("--wal-dir: {error}")))
         }
         _ => ServeError::Config(ConfigError::Contradiction(error.to_string())),
-    })?;
-    if config.force_new_cluster { force_new_cluster(config, data_dir) } else { Ok(()) }
+    })
 }
 
 /// K3s and RKE2 take a directory without `member/wal` for unused. Earlier releases take one with it for
@@ -51,27 +54,36 @@ pub(super) async fn mark_as_used(backend: &impl Backend, data_dir: &DataDir) {
     }
 }
 
-/// After a crash, the next start repeats the recovery, or finds it complete.
-fn force_new_cluster(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeError> {
+/// Recovers a member with data, unless the option was left in place. After a crash, the next start repeats the recovery,
+/// or finds it complete.
+pub(super) fn force_new_cluster(
+    config: &MemberConfig,
+    data_dir: &DataDir,
+) -> Result<(), ServeError> {
+    if data_dir.last_start() == LastStart::Forced {
+        log::warn!(
+            "--force-new-cluster is ignored, because it may be left from an earlier start: remove the option. For \
+             another recovery, stop this member, and run `driftless recover {}`",
+            config.data_dir.display()
+        );
+        return Ok(());
+    }
+
     let unusable =
         |error| ServeError::Start(StartError::Data { directory: config.data_dir.clone(), error });
-    match recover(data_dir.files()) {
+    let record = |start| data_dir.set_last_start(start).map_err(|error| unusable(error.into()));
+    record(LastStart::Recovering)?;
+    match DataDir::recover(&data_dir.files(), false) {
         Ok(Recovered { last, removed, .. }) => {
             let removed: Vec<_> = removed.iter().map(|id| format!("{:x}", id.0)).collect();
             log::warn!(
-                "--force-new-cluster: this member is now the only one, with its log up to index \
-                 {}; removed: [{}]. Drop the option before you add members, or the next start \
-                 removes them too",
+                "--force-new-cluster: this member is now the only one, with its log up to index {}; removed: [{}]",
                 last.index.0,
                 removed.join(", ")
             );
-            Ok(())
+            record(LastStart::Forced)
         }
-        // As in etcd, the option has no effect on a member without data.
-        Err(
-            RecoverError::NoSurvivor(NoSurvivor::Alone(_))
-            | RecoverError::Open { error: OpenError::NotFound, .. },
-        ) => Ok(()),
+        Err(RecoverError::NoSurvivor(NoSurvivor::Alone(_))) => record(LastStart::Forced),
         Err(RecoverError::Open { error, .. }) => Err(unusable(error)),
         Err(RecoverError::Write(error)) => Err(unusable(error.into())),
         Err(error) => {

@@ -287,6 +287,9 @@ fn draw_different_leases(raft: &mut Config, random: &mut Random) -> bool {
 
 fn options(id: NodeId, scenario: &Scenario) -> NodeOptions {
     let mut options = NodeOptions::new(id);
+    options.allows_joins = true;
+    // The first member of these clusters is never wiped while it lists only itself: `neighbours` does that.
+    options.first_listen_us = 0;
     options.raft = Config {
         election_timeout_us: scenario.election_timeout_us,
         election_jitter_us: scenario.election_timeout_us,

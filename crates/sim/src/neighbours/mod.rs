@@ -143,28 +143,57 @@ fn grow_the_list(site: &mut Site) -> Check {
     site.start_empty(NodeId(joining), &list_of(joining), StartMode::Join)
 }
 
-/// The cluster has grown from one member. That member loses its disk, and starts with its first options.
+/// The cluster grows from one member. That member loses its disk at any moment after the first join, and starts with
+/// its first options.
 fn wipe_the_founder(site: &mut Site) -> Check {
-    start_cluster(site, 1, 3)?;
-    use_cluster(site, &[1, 2, 3])?;
-    site.expect_service(&[1, 2, 3])?;
-    site.end(1);
+    let has_quorum = site.random.chance(1, 2);
+    if has_quorum {
+        start_cluster(site, 1, 3)?;
+        use_cluster(site, &[1, 2, 3])?;
+        site.expect_service(&[1, 2, 3])?;
+    } else {
+        start_cluster(site, 1, 2)?;
+        site.start_empty(NodeId(3), &list_of(3), StartMode::Join)?;
+        use_cluster(site, &[1, 2, 3])?;
+    }
     site.originals.remove(&1);
-    use_cluster(site, &[2, 3])?;
+    site.end(1);
+    use_cluster(site, &[2])?;
+    // A peer does not call while its link looks alive. A new disk and a boot take longer than that.
+    site.outlast_power_cuts()?;
 
     site.format(NodeId(1), &list_of(1), StartMode::Bootstrap)?;
     site.machine(1).is_closed = site.random.chance(1, 2);
     for _ in 0..2 {
         site.start(1)?;
-        site.expect_stop(1, |reason| {
-            matches!(
-                reason,
-                StopReason::SecondCluster { .. } | StopReason::UnknownIncarnation { .. }
-            )
-        })?;
+        let token = site.write(1);
+        site.expect_stop(1, |reason| matches!(reason, StopReason::SecondCluster { .. }))?;
+        ensure!(
+            !site.is_acknowledged(token),
+            DurableSurvives,
+            "an empty member serves beside its cluster"
+        );
     }
+
+    if has_quorum && site.random.chance(2, 3) {
+        site.originals.insert(1);
+        return site.start_empty(NodeId(1), &list_of(3), StartMode::ReplaceDisk);
+    }
+
+    // The operator has reset the cluster on purpose, and has forgotten the other members. None of them may stop.
+    if !has_quorum {
+        // With an empty log, it would join the new cluster.
+        site.end(3);
+    }
+    site.machine(1).is_kept = true;
     site.originals.insert(1);
-    site.start_empty(NodeId(1), &list_of(3), StartMode::ReplaceDisk)
+    site.hosts_of_group = [NodeId(1)].into();
+    site.start(1)?;
+    site.expect_service(&[1])?;
+    use_cluster(site, &[1, 2])?;
+    site.run_for(3 * SECOND)?;
+    site.originals = [1].into();
+    Ok(())
 }
 
 /// An empty member claims to replace a disk that is not lost.

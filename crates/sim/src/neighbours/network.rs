@@ -12,7 +12,7 @@ use std::fmt::Display;
 const REDIAL_US_MIN: u64 = 10_000;
 const REDIAL_US_MAX: u64 = 500_000;
 /// TCP notices a silent machine within this time.
-const KEEPALIVE_US: u64 = 5_000_000;
+pub(super) const KEEPALIVE_US: u64 = 5_000_000;
 
 pub(super) type Address = u64;
 

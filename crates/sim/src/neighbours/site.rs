@@ -1,6 +1,6 @@
 //! The machines of one run, and the steps that an operator or a client takes with them.
 
-use super::network::{Address, Network};
+use super::network::{Address, KEEPALIVE_US, Network};
 use crate::cluster::single::GROUP;
 use crate::cluster::start::CLUSTER_ID;
 use crate::progress::deadline::MAJORITY_TIMEOUTS;
@@ -11,7 +11,7 @@ use crate::standalone::{Launch, StandaloneHost, StandaloneMember, copy_of, faile
 use driftless_host::{Command, HostEvent, METADATA_GROUP, MemberEvent};
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Log, Opened, Options};
-use driftless_node::raft::{GroupId, Membership, Moment, NodeId};
+use driftless_node::raft::{GroupId, Membership, Moment, NodeId, Time};
 use driftless_node::{
     ClientRequest, NodeOptions, RequestToken, StartMode, StopReason, cluster_after_recovery,
     recovery,
@@ -35,6 +35,8 @@ pub(super) struct Site {
     /// The hosts of the only hosted group.
     pub(super) hosts_of_group: BTreeSet<NodeId>,
     network: Network,
+    /// When the links of the last machine that has lost power are closed at the latest.
+    links_end_at: Time,
 }
 
 pub(super) struct Machine {
@@ -42,6 +44,8 @@ pub(super) struct Machine {
     pub(super) list: List,
     /// Whether only members can add members, as in the server.
     pub(super) is_closed: bool,
+    /// Whether the operator has run `driftless data keep-cluster`.
+    pub(super) is_kept: bool,
     disk: MemoryDisk,
     adds_itself: bool,
 }
@@ -56,6 +60,7 @@ impl Site {
             originals: BTreeSet::new(),
             hosts_of_group: BTreeSet::new(),
             network,
+            links_end_at: Time(0),
         }
     }
 
@@ -80,7 +85,7 @@ impl Site {
         let adds_itself = mode == StartMode::Join;
         self.machines.insert(
             list[&id],
-            Machine { id, list: list.clone(), is_closed: false, disk, adds_itself },
+            Machine { id, list: list.clone(), is_closed: false, is_kept: false, disk, adds_itself },
         );
         Ok(())
     }
@@ -117,7 +122,9 @@ impl Site {
         options.addresses =
             machine.list.iter().map(|(id, address)| (*id, address.to_string())).collect();
         options.readmit_lost_disks = true;
+        options.allows_joins = true;
         options.is_cluster_closed = machine.is_closed;
+        options.replaces_earlier_cluster = machine.is_kept;
         let launch = Launch {
             disk: machine.disk.clone(),
             log_options,
@@ -140,8 +147,14 @@ impl Site {
         let loses_power = self.random.chance(1, 2);
         self.network.remove(at, loses_power);
         if loses_power {
+            self.links_end_at = self.network.now.after(KEEPALIVE_US);
             self.copy(at, at);
         }
+    }
+
+    /// Waits until no member has a link that only looks alive, because the other machine has lost power.
+    pub(super) fn outlast_power_cuts(&mut self) -> Check {
+        self.run_for(self.links_end_at.0.saturating_sub(self.network.now.0))
     }
 
     /// Lets a time between a millisecond and two seconds pass.

@@ -154,7 +154,15 @@ impl Source {
 
     fn restore_command(&self, file: &Path, name: &str) -> Command {
         let mut restore = command(DRIFTLESS);
-        restore.args(["snapshot", "restore", "--name", name, "--initial-cluster-token", "members"]);
+        restore.args([
+            "snapshot",
+            "restore",
+            "--name",
+            name,
+            "--initial-cluster-token",
+            "members",
+            "--keep-revisions",
+        ]);
         restore.args(["--initial-cluster", &self.cluster.initial_cluster(3)]);
         restore.arg(file).arg("--data-dir").arg(self.cluster.data_dir(name));
         restore

@@ -48,7 +48,7 @@ impl<M> Builder<M> {
     /// | case | start |
     /// |---|---|
     /// | All initial members answer that they know of no cluster. | They bootstrap one. Their IDs are those of the list. |
-    /// | The cluster has no member with this address. | The member joins under an unused ID. |
+    /// | The cluster has no member with this address. | The member joins under an unused ID, if that is [allowed](Self::allow_joins). |
     /// | The cluster has a member with this address, which has therefore lost its disk. | The member replaces that disk, but only after `driftless app replace-disk` or with [`replace_lost_disk`](Self::replace_lost_disk). |
     ///
     /// The loss of all initial members' disks looks like a first start. `docs/library/kubernetes.md` has a complete example.

@@ -19,6 +19,7 @@ fn start(hosts: &Hosts, pod: usize, initial: usize) -> impl Future<Output = Host
     let directory = hosts.cluster.directory_of(pod as u64);
     let builder = Builder::at_address(&hosts.cluster.addresses[pod], "test", directory, groups)
         .members(&hosts.cluster.addresses[..initial])
+        .allow_joins()
         .options(fast_elections(NodeId(1)));
     let starting = spawn_blocking(|| builder.start_host());
     async {

@@ -102,6 +102,7 @@ impl Hosts {
             .listen_for_clients(&self.clients[id as usize - 1]);
         Builder::new(NodeId(id), "test", self.cluster.directory_of(id), groups)
             .options(fast_elections(NodeId(id)))
+            .allow_joins()
     }
 
     fn builder(&self, id: u64) -> Builder<Groups> {

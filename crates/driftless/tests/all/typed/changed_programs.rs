@@ -185,6 +185,70 @@ async fn after_a_graceful_stop_a_changed_program_continues_from_the_acknowledged
 }
 
 #[tokio::test]
+async fn members_that_stop_together_under_load_keep_each_acknowledged_command() {
+    let (members, running) = compared_cluster(3).await;
+    let depositor = running[0].clone();
+    let deposits = tokio::spawn(async move {
+        let mut acknowledged = 0;
+        while let Ok(balance) = depositor.call(Command::Deposit(100)).await {
+            acknowledged = balance;
+        }
+        acknowledged
+    });
+    until("deposits arrive", async || balance(&running[1]).await.is_ok_and(|it| it > 2_000)).await;
+    tokio::join!(
+        running[0].clone().stop_gracefully(TIMEOUT),
+        running[1].clone().stop_gracefully(TIMEOUT),
+        running[2].clone().stop_gracefully(TIMEOUT)
+    );
+    let acknowledged = deposits.await.unwrap();
+
+    // The new program takes a fee only from the one deposit that may have been open.
+    let running = start_all::<1, 0>(&members);
+    for member in &running {
+        let is_kept = async || {
+            let read = balance(member).await;
+            if let Ok(balance) = read {
+                assert!(
+                    [0, 99, 100].map(|open| acknowledged + open).contains(&balance),
+                    "{balance}"
+                );
+            }
+            read.is_ok()
+        };
+        until("the member serves", is_kept).await;
+    }
+}
+
+#[tokio::test]
+async fn a_choice_also_replaces_the_state_of_a_member_that_was_upgraded_meanwhile() {
+    let (members, mut running) = compared_cluster(3).await;
+    let chosen = running[0].call(Command::Gamble).await.unwrap();
+    for member in &running {
+        until("the member refuses", async || member.watch_comparison().borrow().needs_choice).await;
+    }
+    running.pop().unwrap().stop_gracefully(TIMEOUT).await;
+    let upgraded = start::<0, 1>(&members, 3);
+    assert!(balance(&upgraded).await.is_err());
+
+    choose(&members, 1).unwrap();
+    until_all_read(&running, chosen).await;
+
+    // Only members with the agreed version can confirm a state.
+    assert!(balance(&upgraded).await.is_err());
+    for (id, member) in (1..).zip(running) {
+        member.stop_gracefully(TIMEOUT).await;
+        start::<0, 1>(&members, id);
+    }
+    let has_chosen_state = async || {
+        let read = balance(&upgraded).await;
+        assert!(read.as_ref().is_err() || read == Ok(chosen), "{read:?}");
+        read.is_ok()
+    };
+    until("the upgraded member serves", has_chosen_state).await;
+}
+
+#[tokio::test]
 async fn after_a_crash_a_changed_program_serves_only_once_the_operator_accepts_its_state() {
     for count in [1, 3] {
         let (members, running) = compared_cluster(count).await;

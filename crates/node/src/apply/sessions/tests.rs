@@ -107,7 +107,7 @@ fn commands_with_dropped_replies_are_not_applied_again() {
     let busy = member.sessions.open(2, OpenSession { node: NodeId(2), boot: 1 });
     assert!(member.settled(&envelope(quiet, 0, 0), 1_000));
     // Request 0 is never answered, so the window keeps all later requests.
-    let size = REPLY_BYTES_MAX;
+    let size = KEPT_REPLY_BYTES_MAX;
     let count = 2 * (REPLIES_BYTES_MAX / size) as u64;
     for sequence in 1..=count {
         assert!(member.settled(&envelope(busy, sequence, 0), size));
@@ -147,7 +147,7 @@ fn the_session_table_does_not_depend_on_batches() {
             lowest[of] += draw(100);
         }
         let envelope = envelope(ids[of], lowest[of] + draw(3_000), lowest[of]);
-        let reply = draw(REPLY_BYTES_MAX as u64 + 4_000) as usize;
+        let reply = draw(KEPT_REPLY_BYTES_MAX as u64 + 4_000) as usize;
         let fresh: Vec<bool> =
             members.iter_mut().map(|member| member.command(&envelope, reply)).collect();
         assert!(fresh.iter().all(|one| *one == fresh[0]), "{fresh:?} at {step}");
@@ -170,7 +170,7 @@ fn the_session_table_does_not_depend_on_batches() {
 fn the_session_table_survives_encoding_and_corruption_causes_no_panic() {
     let mut member = Member::default();
     let id = member.sessions.open(10, OpenSession { node: NodeId(1), boot: 7 });
-    for (sequence, size) in [(2, 3), (4, REPLY_BYTES_MAX + 1), (5, 0)] {
+    for (sequence, size) in [(2, 3), (4, KEPT_REPLY_BYTES_MAX + 1), (5, 0)] {
         assert!(member.settled(&envelope(id, sequence, 1), size));
     }
     let bytes = encode(&member.sessions);

@@ -26,7 +26,7 @@ pub(super) struct Cluster {
 }
 
 pub(super) fn options(id: NodeId) -> NodeOptions {
-    NodeOptions { snapshot_every_entries: 1_000_000, ..NodeOptions::new(id) }
+    NodeOptions { allows_joins: true, first_listen_us: 0, ..NodeOptions::new(id) }
 }
 
 impl Cluster {

@@ -17,6 +17,12 @@ const CATCH_UP_MAX: Duration = Duration::from_secs(1);
 /// As in etcd.
 const SLOW_READ: Duration = Duration::from_millis(500);
 
+const TOO_MANY_DELETED: Status = Status::new(
+    Code::ResourceExhausted,
+    "driftless: the deleted keys and values would exceed 256 MiB, so nothing was deleted: omit prev_kv, or delete \
+     a smaller range",
+);
+
 impl<B: Backend> LocalMember<B> {
     /// Replicates a command with the rights of the user of `store`.
     pub(crate) async fn propose(
@@ -32,6 +38,9 @@ impl<B: Backend> LocalMember<B> {
         // The store would refuse it too, but only from the logs of all members.
         if needs_user && lacks_user(store) {
             Box::pin(self.require_user(store, call)).await?;
+        }
+        if store.returns_too_many_deleted(command) {
+            return Err(TOO_MANY_DELETED);
         }
         if call.client_deadline.is_some_and(|deadline| deadline <= Instant::now()) {
             return Err(Status::DEADLINE_EXCEEDED);

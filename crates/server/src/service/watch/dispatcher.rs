@@ -65,8 +65,8 @@ struct Found<'a> {
     revision: &'a RevisionEvents,
     /// Its part of [`Dispatcher::matches`].
     matches: Range<usize>,
-    /// The numbers of the events whose previous versions are wanted.
-    with_previous: Vec<usize>,
+    /// The numbers of the events whose previous versions are wanted. `None` if these are too large.
+    with_previous: Option<Vec<usize>>,
 }
 
 impl Dispatcher<'_> {
@@ -119,7 +119,12 @@ impl Dispatcher<'_> {
             {
                 let first_match = self.matches.len();
                 let with_previous = self.hub.state.lock().find(revision, self.matches);
-                need_previous.extend(with_previous.iter().map(|n| &revision.events[*n]));
+                let wanted = || with_previous.iter().map(|n| &revision.events[*n]);
+                let fits = !self.hub.reader.are_prev_kvs_too_large(wanted());
+                if fits {
+                    need_previous.extend(wanted());
+                }
+                let with_previous = fits.then_some(with_previous);
                 let matches = first_match..self.matches.len();
                 if !matches.is_empty() {
                     group.push(Found { revision, matches, with_previous });
@@ -142,7 +147,8 @@ impl Dispatcher<'_> {
         let mut previous = PreviousVersions::new(reader, need_previous);
         for Found { revision, matches, with_previous } in group {
             let shared =
-                SharedRevision::read(revision, &with_previous, &mut previous, bytes).await?;
+                SharedRevision::read(revision, with_previous.as_deref(), &mut previous, bytes)
+                    .await?;
             let mut rest = &self.matches[matches];
             while !rest.is_empty() {
                 // The lock is held for one turn at most, so that streams can take their events in between.

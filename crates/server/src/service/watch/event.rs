@@ -65,13 +65,15 @@ impl End {
 pub(super) struct SharedRevision {
     pub(super) revision: i64,
     pub(super) events: Vec<SharedEvent>,
+    /// Whether the previous versions are missing, because they are too large.
+    pub(super) lacks_previous: bool,
 }
 
 impl SharedRevision {
     /// Takes the next of `previous` for each of the events with the numbers `with_previous`.
     pub(super) async fn read(
         revision: &RevisionEvents,
-        with_previous: &[usize],
+        with_previous: Option<&[usize]>,
         previous: &mut PreviousVersions<'_>,
         bytes: &Arc<SharedBytes>,
     ) -> Result<Self, Status> {
@@ -83,10 +85,10 @@ impl SharedRevision {
             with_previous: OnceLock::new(),
         });
         let mut events: Vec<SharedEvent> = events.collect();
-        for &n in with_previous {
+        for &n in with_previous.unwrap_or_default() {
             events[n].previous = previous.next().await?;
         }
-        Ok(Self { revision: revision.revision, events })
+        Ok(Self { revision: revision.revision, events, lacks_previous: with_previous.is_none() })
     }
 }
 

@@ -399,7 +399,7 @@ impl Subscriptions {
             let stream =
                 self.streams.get_mut(&key.0).expect("watchers are removed with their stream");
             stream.wake(&mut self.wakes);
-            if stream.has_room(&self.budget) {
+            if stream.has_room(&self.budget) && !(watcher.prev_kv && revision.lacks_previous) {
                 let events = events.map(|event| event.field(watcher.prev_kv).clone()).collect();
                 stream.push(Delivery { watch_id: key.1, revision: revision.revision, events });
             } else {
@@ -410,7 +410,7 @@ impl Subscriptions {
         &matches[processed..]
     }
 
-    /// The next events are missing in the store, so each watcher must read the history by
+    /// The hub cannot read the next events, so each watcher must read the history by
     /// itself.
     fn detach_all(&mut self, next: i64, metrics: &Arc<Metrics>) {
         let keys: Vec<WatcherKey> = self.watchers.keys().copied().collect();
@@ -441,7 +441,7 @@ impl HubShared {
         let events = state.follower.read_unloaded(CHUNK_REVISIONS, bytes_max).ok();
         match events {
             Some(_) => state.undelivered = Some(next),
-            // The store was replaced by a snapshot without these events.
+            // The store was replaced by a snapshot without these events, or the next revision is too large.
             None => state.detach_all(next, &self.metrics),
         }
         events

@@ -46,33 +46,45 @@ impl<B: Backend> WatchStream<'_, B> {
             }
         };
         let (mut next, mut batch) = (events.next_revision, Batch::default());
+        let mut is_next_too_large = events.is_next_too_large;
         let all = events.revisions.iter().flat_map(|revision| &revision.events);
         let wanted = all.filter(|event| *prev_kv && filters.accept(event.kind));
         let mut previous = PreviousVersions::new(reader, wanted.collect());
         for revision in &events.revisions {
-            // The store has not counted the previous values.
-            if batch.bytes >= 2 * BATCH_BYTES {
-                next = revision.revision;
-                break;
-            }
             let is_accepted = |n: &usize| filters.accept(revision.events[*n].kind);
             let accepted: Vec<usize> = (0..revision.events.len()).filter(is_accepted).collect();
             let with_previous = if *prev_kv { &accepted[..] } else { &[] };
-            let shared =
-                SharedRevision::read(revision, with_previous, &mut previous, self.hub.bytes())
-                    .await?;
+            // The store has not counted the previous values.
+            let is_too_large =
+                reader.are_prev_kvs_too_large(with_previous.iter().map(|n| &revision.events[*n]));
+            if is_too_large || batch.bytes >= 2 * BATCH_BYTES {
+                (next, is_next_too_large) = (revision.revision, is_too_large);
+                break;
+            }
+            let shared = SharedRevision::read(
+                revision,
+                Some(with_previous),
+                &mut previous,
+                self.hub.bytes(),
+            )
+            .await?;
             for n in accepted {
                 batch.push(shared.events[n].field(*prev_kv).clone());
             }
         }
+        drop(previous);
+        drop(events);
+        if is_next_too_large && batch.events.is_empty() {
+            return Box::pin(self.send_large_revision(watch_id, next)).await;
+        }
+
         batch.revision = next - 1;
         let mut place = self.place.take();
         if place.is_none() && Size::of(batch.bytes) == Size::Large {
             place = self.output.try_reserve();
             if place.is_none() {
                 // It is read again when there is room.
-                drop((batch, previous));
-                drop(events);
+                drop(batch);
                 self.lagging.push_front(watch_id);
                 self.place = Some(self.output.reserve().await?);
                 return Ok(());
@@ -91,7 +103,7 @@ impl<B: Backend> WatchStream<'_, B> {
     }
 
     /// Cancels a watcher whose next events have been compacted.
-    async fn cancel_compacted(
+    pub(super) async fn cancel_compacted(
         &mut self,
         watch_id: i64,
         compact_revision: i64,

@@ -1,6 +1,7 @@
 //! One watch stream with its watchers.
 
 mod history;
+mod large_revision;
 mod progress;
 
 use super::event::{Range, response_bytes};

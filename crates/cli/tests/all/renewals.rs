@@ -1,0 +1,156 @@
+//! A restored or recovered cluster shares neither revisions nor tokens with the history that it continues.
+
+use crate::common::cluster::Cluster;
+use crate::common::{driftless, failed, succeeded};
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
+use std::process::Output;
+
+const ROOT: &str = "root:secret";
+
+fn put(cluster: &Cluster, key: &str) -> i64 {
+    cluster.json(&["put", key, "value"])["revision"].as_i64().unwrap()
+}
+
+fn save(cluster: &Cluster, more: &[&str]) -> String {
+    let file = cluster.home.path().join("backup.db").to_str().unwrap().to_owned();
+    cluster.exec(&[&["snapshot", "save", &file], more].concat());
+    file
+}
+
+/// Restores `name` as one of the first `size` members.
+fn restore(cluster: &Cluster, name: &str, size: usize, file: &str, more: &[&str]) -> Output {
+    let mut restore = crate::common::command(crate::common::DRIFTLESS);
+    restore
+        .args(["snapshot", "restore", file, "--name", name, "--data-dir"])
+        .arg(cluster.data_dir(name));
+    restore.args(["--initial-cluster", &cluster.initial_cluster(size)]).args(more);
+    restore.output().unwrap()
+}
+
+fn start(cluster: &mut Cluster, names: &[&str]) {
+    for name in names {
+        cluster.restart(name, &[]);
+    }
+    for name in names {
+        cluster.expect_ready(name);
+    }
+}
+
+/// A client that has seen the revision `seen` must list again. Returns the revision of a new write.
+#[track_caller]
+fn expect_gap(cluster: &Cluster, seen: i64) -> i64 {
+    let resumed = cluster.run(&["watch", "--prefix", "", "--rev", &(seen + 1).to_string()]);
+    assert!(failed(&resumed, 1).contains("compacted"));
+    let next = put(cluster, "later");
+    assert!(seen < next && next < 1 << 53, "{seen}, {next}");
+    next
+}
+
+#[test]
+fn watchers_notice_each_restore_and_a_restart_changes_nothing() {
+    const ALL: [&str; 3] = ["n1", "n2", "n3"];
+    let mut cluster = Cluster::of_three();
+    let saved = put(&cluster, "saved");
+    let file = save(&cluster, &[]);
+    let mut seen = put(&cluster, "lost");
+
+    for label in ["first", "second"] {
+        for name in ALL {
+            cluster.kill(name);
+            succeeded(&restore(&cluster, name, 3, &file, &["--replace", label]));
+        }
+        start(&mut cluster, &ALL[..2]);
+        let renewed = cluster.home.path().join(label);
+        cluster.exec(&["snapshot", "save", renewed.to_str().unwrap()]);
+        succeeded(&restore(&Cluster::of(1), "n1", 1, renewed.to_str().unwrap(), &[]));
+        seen = expect_gap(&cluster, seen);
+
+        // The member that starts late must not raise the revision again.
+        start(&mut cluster, &ALL[2..]);
+        cluster.kill("n1");
+        start(&mut cluster, &ALL[..1]);
+        assert_eq!(put(&cluster, "later"), seen + 1);
+        seen += 1;
+        assert_eq!(cluster.json(&["get", "saved"])["kvs"][0]["mod_revision"], saved);
+    }
+}
+
+#[test]
+fn watchers_notice_a_recovery() {
+    for is_forced in [false, true] {
+        let mut cluster = Cluster::of_three();
+        cluster.kill("n1");
+        let seen = put(&cluster, "lost");
+        cluster.running.clear();
+
+        if is_forced {
+            cluster.restart("n1", &["--force-new-cluster"]);
+            cluster.expect_ready("n1");
+        } else {
+            succeeded(&driftless(["recover", cluster.data_dir("n1").to_str().unwrap()]));
+            start(&mut cluster, &["n1"]);
+        }
+        expect_gap(&cluster, seen);
+    }
+}
+
+#[test]
+fn a_chosen_revision_falls_only_if_the_operator_insists() {
+    let mut cluster = Cluster::of_one();
+    let saved = put(&cluster, "saved");
+    let file = save(&cluster, &[]);
+    for _ in 0..5 {
+        put(&cluster, "lost");
+    }
+    cluster.stop("n1");
+
+    let bump = ["--replace", "bump", "--bump-revision", "1", "--mark-compacted"];
+    assert!(
+        failed(&restore(&cluster, "n1", 1, &file, &bump), 1).contains("--allow-lower-revision")
+    );
+    succeeded(&restore(
+        &cluster,
+        "n1",
+        1,
+        &file,
+        &[&bump[..], &["--allow-lower-revision"]].concat(),
+    ));
+    start(&mut cluster, &["n1"]);
+    assert_eq!(put(&cluster, "later"), saved + 2);
+}
+
+/// The response of the JSON gateway of `n1`, with its header.
+fn post(cluster: &Cluster, path: &str, token: &str, body: &str) -> String {
+    let mut stream = TcpStream::connect(cluster.endpoint("n1")).unwrap();
+    let head = format!(
+        "POST /v3/{path} HTTP/1.0\r\nAuthorization: {token}\r\nContent-Length: {}",
+        body.len()
+    );
+    write!(stream, "{head}\r\n\r\n{body}").unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
+}
+
+#[test]
+fn clusters_from_one_file_refuse_each_others_tokens() {
+    let old = Cluster::of_one();
+    old.changes(&["user", "add", ROOT]);
+    old.exec(&["auth", "enable"]);
+    let file = save(&old, &["--user", ROOT]);
+
+    for options in [&[][..], &["--keep-revisions"]] {
+        let [production, copy] = [(); 2].map(|()| {
+            let mut cluster = Cluster::of(1);
+            succeeded(&restore(&cluster, "n1", 1, &file, options));
+            start(&mut cluster, &["n1"]);
+            cluster
+        });
+        let login = post(&copy, "auth/authenticate", "", r#"{"name":"root","password":"secret"}"#);
+        let token = login.split(r#""token":""#).nth(1).and_then(|it| it.split('"').next()).unwrap();
+        let read = |cluster| post(cluster, "kv/range", token, r#"{"key":"aw=="}"#);
+        assert!(read(&copy).contains(" 200 "), "{}", read(&copy));
+        assert!(read(&production).contains("invalid auth token"), "{}", read(&production));
+    }
+}
