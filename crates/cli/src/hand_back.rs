@@ -7,7 +7,7 @@ use clap::Args;
 use driftless_backup::hand_back::{
     ClusterVersion, HandBackError, HandBackOptions, HandedBack, Written, hand_back,
 };
-use driftless_data_dir::data_dir::Inventory;
+use driftless_data_dir::data_dir::{Inventory, PendingRenewal};
 use std::path::PathBuf;
 
 /// Turn the data directory of a stopped member into that of an etcd member
@@ -64,6 +64,10 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
             inventory.restore_with_same_ids()?
         ))
     });
+    let unrenewed = PendingRenewal::read(&arguments.dir).ok().flatten().filter(|it| !it.keeps_revisions).map(|_| {
+        "Warning: this member has not served since its restore or recovery, so its revision was not raised. Restart all \
+         clients that watch or cache keys.\n"
+    });
     let HandedBack { written, kept } = hand_back(&arguments.dir, &options).map_err(failed)?;
     let content = written.map(|Written { owner, revision, committed, last }| {
         format!(
@@ -83,10 +87,11 @@ pub(crate) fn run(arguments: &HandBackArguments) -> Result<(), Failure> {
     });
     let log = arguments.wal_dir.as_ref().map(|it| format!(", and --wal-dir {}", it.display()));
     print(&format!(
-        "{shown} belongs to etcd\n{}{}{}Next: start etcd with this member's usual options{}.\n",
+        "{shown} belongs to etcd\n{}{}{}{}Next: start etcd with this member's usual options{}.\n",
         content.unwrap_or_default(),
         kept.unwrap_or_default(),
         risk.unwrap_or_default(),
+        unrenewed.unwrap_or_default(),
         log.unwrap_or_default(),
     ))
 }

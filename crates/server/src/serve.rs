@@ -147,6 +147,10 @@ async fn serve_once(
     if config.force_new_cluster && had_data && taken_over.is_none() {
         storage::force_new_cluster(&config, &data_dir)?;
     }
+    if taken_over.as_ref().is_some_and(|it| it.is_recovery) {
+        let pending = PendingRenewal { keeps_revisions: false, restored: None };
+        pending.write(&data_dir.files()).map_err(ServeError::System)?;
+    }
     let renewal = PendingRenewal::read(&data_dir.files()).map_err(ServeError::System)?;
 
     let mut store = Store::new();

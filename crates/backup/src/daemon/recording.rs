@@ -197,7 +197,7 @@ impl<'a> Recording<'a> {
                 }
                 // The other loop ends the session if the member is gone.
                 Err(FailureScope::Request(_)) => {
-                    attempt_at = Instant::now() + self.backup.next_backoff()
+                    attempt_at = Instant::now() + self.backup.next_backoff();
                 }
                 taken => taken?,
             }

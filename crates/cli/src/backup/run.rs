@@ -64,7 +64,7 @@ fn report(event: BackupEvent, json: bool) {
         BackupEvent::Missing { first, last } => (
             json!({ "event": "missing", "first_revision": first, "last_revision": last }),
             format!(
-                "the revisions from {first} to {last} are missing, because the cluster has compacted \
+                "the changes from revision {first} to {last} are missing, because the cluster has compacted \
                  them, or was restored or recovered: {AGAIN}"
             ),
         ),

@@ -44,7 +44,11 @@ pub(super) fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
 
     let (revision, time) = (last.revision, format_time(last.time_ms));
     if let Some(reason) = backup.interruption() {
-        let reason = if reason.is_empty() { "its disk is full" } else { reason.trim_end() };
+        let reason = if reason.is_empty() {
+            "its disk is full"
+        } else {
+            reason.trim_end().trim_start_matches("backup: ")
+        };
         problems.push(format!("the backup cannot record: {reason}"));
     }
     let recorded_at = UNIX_EPOCH + Duration::from_millis(last.time_ms.try_into().unwrap_or(0));
@@ -57,7 +61,9 @@ pub(super) fn run(arguments: &VerifyArguments) -> Result<(), Failure> {
         );
     }
     if !problems.is_empty() {
-        problems.push(format!("Its files are intact, and end with revision {revision} at {time}."));
+        problems.push(format!(
+            "The files of the backup are intact, and end with revision {revision} at {time}."
+        ));
         return Err(Failure::new(problems.join("\n")));
     }
     if arguments.json {

@@ -1,8 +1,7 @@
 //! The process between `driftless lock` and its command. If the holder of the lock is killed, its lease runs out, and the
 //! command must not run beside the next holder. So the guard then kills the command with all of its processes.
 
-use super::job::Job;
-use super::locks::exit;
+use super::job::{Job, exit};
 use super::runtime;
 use crate::failure::{Context as _, Failure};
 use crate::system::own_program;
@@ -42,8 +41,15 @@ pub(crate) fn run(
 ) -> Result<(), Failure> {
     runtime()?.block_on(async {
         // The command gets these signals too, and decides when it ends.
-        let _interrupt = signal(SignalKind::interrupt()).context("cannot handle signals")?;
-        let _termination = signal(SignalKind::terminate()).context("cannot handle signals")?;
+        for kind in [
+            SignalKind::interrupt(),
+            SignalKind::terminate(),
+            SignalKind::hangup(),
+            SignalKind::quit(),
+        ] {
+            // The handler stays installed.
+            drop(signal(kind).context("cannot handle signals")?);
+        }
         let mut job = Job::start(Command::new(program).args(options))
             .context(format!("cannot run {}", program.display()))?;
         let holder_ended = async {

@@ -4,10 +4,12 @@
 //! read input, and Ctrl-C and Ctrl-Z reach it. Its processes are found by their parents, also
 //! those that have their own group or session. On Linux, orphans become children of this program.
 
+use crate::failure::Failure;
 use crate::system::{Process, adopt_orphans, processes};
 use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, waitpid};
 use std::collections::HashSet;
 use std::io;
+use std::os::unix::process::ExitStatusExt as _;
 use std::process::ExitStatus;
 use std::time::Duration;
 use tokio::process::{Child, Command};
@@ -92,6 +94,12 @@ impl Job {
         });
         command.into_iter().chain(orphans).collect()
     }
+}
+
+/// The result of a command, with the exit codes of shells.
+pub(super) fn exit(status: ExitStatus) -> Result<(), Failure> {
+    let code = status.code().or_else(|| Some(128 + status.signal()?)).unwrap_or(1);
+    if code == 0 { Ok(()) } else { Err(Failure::Command(u8::try_from(code).unwrap_or(1))) }
 }
 
 /// Sends a signal to these processes and their descendants, parents first. Returns those that have got

@@ -2,7 +2,7 @@
 
 use super::Connection;
 use super::guard;
-use super::job::Job;
+use super::job::{Job, exit};
 use super::key_output::kv_json;
 use crate::failure::{Context as _, Failure};
 use crate::output::{notify, print, print_json, readable};
@@ -212,7 +212,14 @@ async fn run_job(mut job: Job, session: &LeaseSession) -> Result<ExitStatus, Fai
     tokio::pin!(lost);
     loop {
         tokio::select! {
-            status = job.wait() => return status.context("cannot wait for the command"),
+            status = job.wait() => {
+                let status = status.context("cannot wait for the command")?;
+                // The guard was killed, and has left the command behind.
+                if status.signal().is_some() {
+                    job.kill().await;
+                }
+                return Ok(status);
+            }
             failure = &mut lost => {
                 job.terminate();
                 if timeout(STOP_TIMEOUT, job.wait()).await.is_err() {
@@ -225,12 +232,6 @@ async fn run_job(mut job: Job, session: &LeaseSession) -> Result<ExitStatus, Fai
             _ = termination.recv() => job.terminate(),
         }
     }
-}
-
-/// The result of a command, with the exit codes of shells.
-pub(super) fn exit(status: ExitStatus) -> Result<(), Failure> {
-    let code = status.code().or_else(|| Some(128 + status.signal()?)).unwrap_or(1);
-    if code == 0 { Ok(()) } else { Err(Failure::Command(u8::try_from(code).unwrap_or(1))) }
 }
 
 pub(super) async fn elect(arguments: &ElectArguments) -> Result<(), Failure> {

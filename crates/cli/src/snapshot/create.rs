@@ -18,6 +18,8 @@ use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
+const RENEWAL_NOTICE: &str = "The first start raises the revision, so that clients list again.\n";
+
 const DEFAULT_NAME: &str = "default";
 const DEFAULT_PEER_URL: &str = "http://localhost:2380";
 const DEFAULT_TOKEN: &str = "etcd-cluster";
@@ -218,7 +220,7 @@ impl MemberArguments {
             writeln!(text, "The last {uncommitted} entries {what}.").expect("writing to a String");
         }
         if cluster.renews_revisions() {
-            text.push_str("The first start raises the revision, so that clients list again.\n");
+            text.push_str(RENEWAL_NOTICE);
         }
         if is_authentication_enabled {
             text.push_str("Authentication is enabled: clients need a user of the backup.\n");
@@ -285,7 +287,15 @@ impl RestoreOptions {
             member.apply_committed()?;
             Ok(member.reader().revision())
         });
+        // An earlier restore that has not served hides the revision of the data that it has replaced.
+        let is_unrenewed =
+            PendingRenewal::read(old).ok().flatten().is_some_and(|it| !it.keeps_revisions);
         match (old_revision, new_revision) {
+            _ if is_unrenewed => Err(Failure::new(format!(
+                "{}: the data was not replaced, because it has not served since its own restore, so clients may know higher \
+                 revisions. Omit --bump-revision and --keep-revisions, or add --allow-lower-revision",
+                old.display()
+            ))),
             (Ok(old_revision), Some(new_revision)) if new_revision < old_revision => {
                 Err(Failure::new(format!(
                     "{}: the data was not replaced, because its revision {old_revision} would fall to {new_revision}, and \
@@ -326,6 +336,9 @@ impl RestoreOptions {
             let (revision, keys) = (&object["revision"], &object["keys"]);
             let checksum = object["checksum"].as_str().unwrap_or_default();
             text = format!("{name}: revision {revision}, {keys} keys, checksum {checksum}\n");
+            if cluster.renews_revisions() {
+                text.push_str(RENEWAL_NOTICE);
+            }
         }
         if let Some(new) = replacement.prepared_data().filter(|_| !self.prepare) {
             self.check_revision(&directory, &new)?;

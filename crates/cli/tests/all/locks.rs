@@ -71,15 +71,19 @@ fn all_processes_of_a_command_end_when_the_holder_is_killed() {
         return;
     }
     let cluster = Cluster::of_one();
-    let mut holder =
-        Process::spawn(with(&cluster, "lock", &["--ttl", "300", "l", "sh", "-c", JOB]));
-    let pids = [(); 3].map(|()| holder.expect("pid ")[4..].parse::<i32>().unwrap());
-    let began = std::time::Instant::now();
-    signal(holder.pid(), Signal::KILL);
-    crate::common::eventually("the processes end", || {
-        (pids.map(is_alive) == [false; 3]).then_some(())
-    });
-    assert!(began.elapsed().as_secs() < 50, "they have ended by themselves");
+    let job = format!("echo guard $PPID; {JOB}");
+    for (lock, is_guard_killed) in [("one", false), ("two", true)] {
+        let mut holder =
+            Process::spawn(with(&cluster, "lock", &["--ttl", "300", lock, "sh", "-c", &job]));
+        let guard = holder.expect("guard ")[6..].parse().unwrap();
+        let pids = [(); 3].map(|()| holder.expect("pid ")[4..].parse::<i32>().unwrap());
+        let began = std::time::Instant::now();
+        signal(if is_guard_killed { guard } else { holder.pid() }, Signal::KILL);
+        crate::common::eventually("the processes end", || {
+            (pids.map(is_alive) == [false; 3]).then_some(())
+        });
+        assert!(began.elapsed().as_secs() < 50, "they have ended by themselves");
+    }
 }
 
 #[test]

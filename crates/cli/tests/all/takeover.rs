@@ -271,4 +271,5 @@ fn directories_of_etcdutl_start_and_one_member_can_force_a_new_cluster() {
     assert_eq!(migration.members("n3").1.len(), 1);
     let client = Client { endpoints: migration.cluster.endpoint("n3") };
     assert_eq!(client.exec(&["get", "key", "--value-only"]), "v\n");
+    assert!(client.json(&["get", "key"])["revision"].as_i64() > Some(1 << 40), "it is a recovery");
 }

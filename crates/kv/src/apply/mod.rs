@@ -3,6 +3,7 @@
 mod alarms;
 mod compact;
 mod leases;
+mod renewal;
 mod standby;
 mod txn;
 

@@ -36,7 +36,7 @@ impl Node {
                 refuse(token, RequestError::Stopped, actions);
             }
             ClientRequest::ChooseState { token, deadline } => {
-                self.choices.add(moment.now, token, deadline)
+                self.choices.add(moment.now, token, deadline);
             }
             ClientRequest::PrepareStop { token } => self.prepare_stop(moment.now, token, actions),
             ClientRequest::Propose { token, command, deadline } => {

@@ -50,6 +50,8 @@ pub(crate) struct TakenOver {
     pub(crate) first_index: u64,
     /// How long the donor may still need to write that snapshot.
     pub(crate) creation_time: Duration,
+    /// Whether `--force-new-cluster` has removed members, which may have had later writes.
+    pub(crate) is_recovery: bool,
     /// Keeps a hand-back out until the node has its own lock.
     pub(crate) _files: Arc<EtcdMember>,
 }
@@ -122,6 +124,8 @@ struct Takeover<'a> {
     id: u64,
     directory: Arc<EtcdDir>,
     files: Arc<EtcdMember>,
+    /// Whether `--force-new-cluster` removes members.
+    is_recovery: bool,
     /// The log of the node, if the member has joined a cluster before.
     node: Option<NodeLog>,
     view: View,
@@ -161,6 +165,7 @@ impl<'a> Takeover<'a> {
             log::warn!("{warning}");
         }
         let (cluster_id, id) = (files.log.metadata.cluster_id, files.log.metadata.node_id);
+        let is_recovery = config.force_new_cluster && files.members.len() > 1;
         if config.force_new_cluster {
             files.members.retain(|member| member.id == id);
             files.members.iter_mut().for_each(|member| member.is_learner = false);
@@ -204,6 +209,7 @@ impl<'a> Takeover<'a> {
             id,
             directory: Arc::new(directory),
             files: Arc::new(files),
+            is_recovery,
             node,
             view,
             own: watch::Sender::new(report),
@@ -420,7 +426,13 @@ impl<'a> Takeover<'a> {
         let members = self.members.values().cloned().collect();
         let creation_time =
             Duration::from_secs(self.files.database_bytes() / CREATED_BYTES_PER_SECOND);
-        TakenOver { members, first_index, creation_time, _files: Arc::clone(&self.files) }
+        TakenOver {
+            members,
+            first_index,
+            creation_time,
+            is_recovery: self.is_recovery,
+            _files: Arc::clone(&self.files),
+        }
     }
 
     /// Runs work on the loaded state, whose values are in etcd's database. A stop does not end that work, so

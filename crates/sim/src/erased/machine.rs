@@ -114,6 +114,10 @@ macro_rules! forward_to_inner {
             self.inner.use_reply_limit(bytes_max);
         }
 
+        fn use_awaited(&mut self, commands: Vec<usize>) {
+            self.inner.use_awaited(commands);
+        }
+
         fn enable_checks(&mut self) {
             self.inner.enable_checks();
         }

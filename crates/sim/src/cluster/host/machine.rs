@@ -138,6 +138,10 @@ impl StateMachine for SharedMachine {
         self.lock().machine.use_reply_limit(bytes_max);
     }
 
+    fn use_awaited(&mut self, commands: Vec<usize>) {
+        self.lock().machine.use_awaited(commands);
+    }
+
     fn initial_command(&self) -> Option<Bytes> {
         self.lock().machine.initial_command()
     }
