@@ -272,7 +272,7 @@ fn uncommitted_entries_have_the_same_effect_in_etcd() {
 
     let copy = cluster.data_dir("n4");
     succeeded(&command("cp").arg("-r").arg(cluster.data_dir(&leader)).arg(&copy).output().unwrap());
-    succeeded(&driftless(["recover", copy.to_str().unwrap()]));
+    succeeded(&driftless(["recover", copy.to_str().unwrap(), "--keep-revisions"]));
     cluster.restart("n4", &[]);
     let members = [&*leader, followers[0]];
     for name in members {
