@@ -185,6 +185,10 @@ func TestPasswordsAreJudgedAsInEtcd(t *testing.T) {
 				}
 				for _, tried := range passwords {
 					description := fmt.Sprintf("%q for a user with %q (no_password: %t), changed to %q", tried, first, hasNone, changes)
+					// The hash cannot tell zero bytes from the empty password, which is the difference empty-password.
+					if strings.Trim(tried, "\x00") == "" {
+						description += stricter
+					}
 					decisions.compare(p, description, func(s server) bool { return s.logIn(name, tried) != "" })
 				}
 			}

@@ -124,7 +124,10 @@ fn while_stopped(fault: Fault, source: &mut Source, directory: &Path) {
         }
         _ => source.execute(&Operation::Compact(source.model.now().revision)),
     }
-    verify(directory).unwrap();
+    // The command may have been killed before it saved the newest users.
+    if let Err(error) = verify(directory) {
+        assert!(error.contains("no snapshot has them yet") && last(directory).is_err(), "{error}");
+    }
     check_moments(&source.model, directory);
 }
 

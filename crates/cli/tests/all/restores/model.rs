@@ -29,11 +29,18 @@ pub(super) struct Key {
     pub(super) lease: i64,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, Eq)]
 pub(super) struct Users {
     pub(super) names: BTreeSet<String>,
     pub(super) is_enabled: bool,
     pub(super) revision: u64,
+}
+
+/// A backup saves no snapshot for changes that cancel each other out, so it may restore an earlier revision of the users.
+impl PartialEq for Users {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.names, self.is_enabled) == (&other.names, other.is_enabled)
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -71,9 +71,9 @@ impl Source {
     pub(super) fn execute(&mut self, operation: &Operation) {
         let channel = self.channel.take().unwrap_or_else(|| self.connect());
         self.runtime.block_on(send(channel.clone(), operation.clone())).unwrap();
-        let users = self.model.now().users.clone();
+        let users = self.model.now().users.revision;
         self.model.apply(operation);
-        self.channel = (self.model.now().users == users).then_some(channel);
+        self.channel = (self.model.now().users.revision == users).then_some(channel);
     }
 
     /// Waits until the member has a leader.
