@@ -3,7 +3,7 @@
 import re
 from collections import Counter
 
-from machine import VOLUMES, DataLoss, Machine, Process
+from machine import VOLUMES, DataLoss, Failure, Machine, Process
 
 ACCOUNTS = range(4)
 
@@ -30,6 +30,35 @@ def typed_member(machine: Machine) -> None:
     assert status
     if int(status[1]) < last_ticket():
         raise DataLoss(f"the client has ticket {last_ticket()}, but the member has issued only {status[1]}")
+
+
+def sqlite_member(machine: Machine) -> None:
+    """A member in SQLite takes a checkpoint for each export. Each transfer moves one unit."""
+    bank, address = machine.programs / "bank", "127.0.0.1:3001"
+    command = [str(bank), "serve", "1", "127.0.0.1:3101", address, "first/data"]
+    export = [str(machine.programs / "driftless"), "app", "export", "export", "--data-dir", "first/data"]
+    transfer = [str(bank), "transfer", address, "alice", "bob", "1"]
+    requests = [[str(bank), "open", address, name, balance] for name, balance in [("alice", "100"), ("bob", "0")]]
+    requests += [transfer, transfer, export, transfer, export, transfer]
+
+    member = machine.start(*command, has_fuse=True)
+    done: list[list[str]] = []
+    for request in requests:
+        if machine.wait_for([member], machine.start(*request).poll) != 0:
+            break
+        done.append(request)
+    machine.cut_power()
+
+    member = machine.start(*command)
+    client = machine.start(bank, "balance", address, "bob")
+    try:
+        status = machine.wait_for([member], client.poll)
+    except Failure as failure:
+        raise DataLoss(f"the member does not start: {failure}") from failure
+    # The transfer that was interrupted may have been applied.
+    transfers = done.count(transfer)
+    if len(done) >= 2 and (status != 0 or int(machine.output(client)) not in (transfers, transfers + 1)):
+        raise DataLoss(f"after {transfers} transfers, the balance is {machine.output(client)}")
 
 
 def three_hosts(machine: Machine) -> None:

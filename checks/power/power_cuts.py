@@ -39,6 +39,7 @@ SCENARIOS = {
         Scenario(library.three_hosts, range(3, 1000, 11), has_control=True),
         Scenario(server.three_members, range(3, 1000, 7), has_control=True),
         Scenario(library.typed_member, has_control=True),
+        Scenario(library.sqlite_member, has_control=True),
         Scenario(server.first_start, has_control=True),
         Scenario(server.moved_log),
         Scenario(server.migration, needs_etcd=True),

@@ -12,7 +12,7 @@ use packages::{HARNESS, PRODUCTS};
 use std::fmt::Write as _;
 
 /// An example may import the packages for users, to run a state machine and to test it.
-const EXAMPLE_IMPORTS: &[&str] = &["driftless", "driftless-sim"];
+const EXAMPLE_IMPORTS: &[&str] = &["driftless", "driftless-sim", "driftless-sqlite"];
 
 /// The packages that the simulator runs, and the simulator. Their results depend only on the seed:
 /// Clippy refuses clocks and hash maps.

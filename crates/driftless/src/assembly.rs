@@ -60,6 +60,9 @@ impl Assembly {
         machine: &mut M,
     ) -> Result<Node, StartError> {
         let durable = machine.open();
+        if let Some(failure) = machine.failure() {
+            return Err(StartError::StateMachine { why: failure.why });
+        }
         let moment = Moment { now: self.clock.now(), random: self.random.u64(..) };
         let mut node = Node::new(options, identity, recovered, known_peers, &durable, moment)
             .map_err(StartError::Node)?;

@@ -55,6 +55,12 @@ pub enum StartError {
         #[source]
         error: io::Error,
     },
+    /// The state machine has failed while it was opened.
+    #[error("the state machine cannot be opened: {why}")]
+    StateMachine {
+        /// The cause and the remedy.
+        why: String,
+    },
     /// The content of the data directory cannot be used.
     #[error("{}: {error}", directory.display())]
     Data {

@@ -178,8 +178,8 @@ pub use driftless_node::{
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
 pub use driftless_typed::{
-    AgreedTime, App, CallError, Context, Events, InvalidRequestId, Queries, Reader, RequestId,
-    TimerId, Typed,
+    AgreedTime, App, Backend, BackendEvents, BackendQueries, BackendTypes, CallError, Context,
+    Events, InvalidRequestId, Queries, Reader, RequestId, TimerId, Typed,
 };
 pub use error::{NodeFailure, StartError};
 pub use handle::{Applied, Handle};

@@ -108,7 +108,7 @@ impl<M: StateMachine> Machine for Erased<M> {
         moment: Moment,
         actions: &mut Vec<Action>,
     ) -> Option<ComparisonJob> {
-        node.freeze_for_comparison(moment, &mut self.machine, actions)
+        node.freeze_for_comparison(moment, |freeze| freeze.of(&mut self.machine), actions)
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {

@@ -82,6 +82,8 @@ pub enum MemberEvent {
     Stop,
     /// Take a snapshot of all applied entries.
     Snapshot,
+    /// Write a new snapshot, even if the newest one covers all applied entries.
+    NewFile,
     /// Call this function in a job, while no other job uses the member's snapshots.
     ReadSnapshots(ReadSnapshots),
     /// Begin with an export, unless the member has entries already.

@@ -7,7 +7,7 @@ use crate::group::COPY;
 use crate::identity;
 use crate::open::{find_identity, load};
 use crate::segment::segment_name;
-use crate::snapshot::{DIRECTORY, FileName, SnapshotReader};
+use crate::snapshot::{DIRECTORY, FileName, HAS_CHECKPOINTS, SnapshotReader};
 use driftless_raft::{GroupId, NodeId, Position};
 use std::fmt;
 
@@ -103,6 +103,9 @@ fn read_snapshots<D: Disk>(disk: &D, report: &mut VerifyReport) -> std::io::Resu
         let wrong = verdict.err().map(|error| error.to_string());
         report.problems.extend(wrong.clone());
         report.snapshots.push((name.group, name.last, wrong));
+    }
+    if disk.list("")?.iter().any(|name| name == HAS_CHECKPOINTS) {
+        return Ok(());
     }
     for group in &report.groups {
         let Some(meta) = &group.snapshot else { continue };

@@ -9,6 +9,7 @@
 #![forbid(unsafe_code)]
 
 use bytes::Bytes;
+use std::path::Path;
 use std::time::Duration;
 
 /// A longer reply is not stored for retries. A retry then learns only that its command was applied.
@@ -130,6 +131,9 @@ impl Snapshot for std::io::Cursor<Vec<u8>> {
     }
 }
 
+/// Makes the batches of a state machine durable, on any thread: see [`StateMachine::sync_job`].
+pub type SyncJob = Box<dyn FnOnce() -> std::io::Result<()> + Send>;
+
 /// A deterministic state machine: the same commands in the same order must give the same state
 /// and the same replies on every member.
 ///
@@ -142,14 +146,20 @@ pub trait StateMachine: Send + 'static {
     /// Reads the state from any thread while commands are applied.
     type Reader: Clone + Send + Sync + 'static;
 
+    /// Offers a folder in the member's data directory for the files of the state machine, before
+    /// [`StateMachine::open`]. It may not exist yet. Hosts and `LocalCluster` offer none.
+    fn use_directory(&mut self, directory: &Path) {
+        let _ = directory;
+    }
+
     /// Returns the state that is on disk. Called once, before any command.
     fn open(&mut self) -> Durable;
 
     /// Applies the commands and returns one reply for each, in order. An invalid command needs
     /// a reply too. A state machine with a disk must write the batch and its sidecar
     /// atomically, and batches in order. Its disk may lag behind the log, which is then
-    /// applied again from that position. It may lag behind the newest snapshot too, which is
-    /// then restored, so it never has to sync.
+    /// applied again from that position. After a power cut, its disk must have the complete state
+    /// after some batch.
     ///
     /// By default, this runs on the member's own thread. A batch that takes longer than an election
     /// timeout then costs the member its leadership: see [`StateMachine::try_apply`].
@@ -168,8 +178,26 @@ pub trait StateMachine: Send + 'static {
     fn reader(&self) -> Self::Reader;
 
     /// Freezes the current state in O(1). It is read later, on another thread, while more
-    /// commands are applied.
+    /// commands are applied. Once [`StateMachine::try_apply`] has declined a batch, this call does not
+    /// delay heartbeats either, except on a host.
     fn snapshot(&mut self) -> Box<dyn Snapshot>;
+
+    /// Lets a state machine with a disk store its data once. The job runs while further batches are
+    /// applied. When it succeeds, the batches before this call must survive a power cut. This call must
+    /// not wait, and must return a job always or never.
+    ///
+    /// The member then shortens its log after such a job, and calls [`StateMachine::snapshot`] only for
+    /// a follower or an export. By default, and on hosts, it keeps a snapshot beside the state machine.
+    fn sync_job(&mut self) -> Option<SyncJob> {
+        None
+    }
+
+    /// Checks that [`StateMachine::restore`] accepts the content of `file`, an SQLite database from which
+    /// a new cluster shall start. The error says why it does not.
+    fn check_database(&self, file: &Path) -> Result<(), String> {
+        let _ = file;
+        Err("this state machine does not keep its state in SQLite".into())
+    }
 
     /// Freezes the state like [`StateMachine::snapshot`], so that the members can compare it. Equal
     /// states must give equal bytes on all members with the same
@@ -317,7 +345,7 @@ pub trait StateMachine: Send + 'static {
     ///
     /// A state machine with a disk learns its new position only from the next batch. If it is opened
     /// before then, let it return `Durable::default()` and have the empty state, as `examples/ledger`
-    /// does.
+    /// does. It must tell such a state from data that it has not written itself, and never erase that.
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError>;
 
     /// Restores a snapshot like [`StateMachine::restore`], for a state machine that keeps the file

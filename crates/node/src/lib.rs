@@ -50,7 +50,7 @@ pub use apply::replay::Replay;
 pub use apply::restored_state::{
     RestoredState, add_removed, continued_state, restored_state, versions_in,
 };
-pub use comparison::{Comparison, ComparisonDone, ComparisonJob};
+pub use comparison::{Comparison, ComparisonDone, ComparisonJob, Freeze};
 pub use driftless_codec as codec;
 pub use driftless_log as log;
 pub use driftless_machine as machine;

@@ -14,16 +14,16 @@ use crate::property::{Failure, Property, Violated};
 use crate::random::{Random, hash_bytes};
 use crate::scenario::Fault;
 use crate::scenario::Scenario;
-use crate::workload::{Ask, Request, Workload};
+use crate::workload::{Ask, Request, Workload, read_all};
 use crate::world::World;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use driftless_typed::{
-    Admitted, App, CallError, ClientAddress, Cursor, Done, Origin, Reader, Step, Typed, admit,
-    client_address_of, cursor_of, decode_request, encode_request, fingerprint, inspected, reply_in,
-    steps_of, succeeded, value_in,
+    Admitted, Backend, CallError, ClientAddress, Cursor, Done, Origin, Reader, Step, TestDisk,
+    TestDiskOf, Typed, admit, client_address_of, cursor_of, decode_request, encode_request,
+    fingerprint, inspected, on_test_disk, reply_in, steps_of, succeeded, value_in,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -37,7 +37,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// Clients send what `command` generates. `invariant` sees the state after each command and timer, on
 /// each member. A run also fails if `apply` panics or is not deterministic, or if a command, a reply,
 /// an event or a state would not be decoded as it was. Clients subscribe to the topics that `apply` uses,
-/// and must get each event or a gap. A seed gives the same run within one release ([`Scenario::draw`]).
+/// and must get each event or a gap. An application in SQLite is upgraded from its previous version in
+/// half of the runs. A seed gives the same run within one release ([`Scenario::draw`]).
 ///
 /// ```
 /// # use driftless_typed::{App, Context};
@@ -64,7 +65,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 /// driftless_sim::simulate(0..2, |random| random.between(1, 4), |seats: &Seats| seats.sold <= 100)?;
 /// # Ok::<(), driftless_sim::SimulationError>(())
 /// ```
-pub fn simulate<A: App>(
+pub fn simulate<A: Backend>(
     seeds: Range<u64>,
     command: impl Fn(&mut Random) -> A::Command + Sync,
     invariant: impl Fn(&A) -> bool + Send + Sync + 'static,
@@ -112,23 +113,24 @@ impl fmt::Debug for SimulationError {
 const COMMANDS: u64 = 200;
 
 /// A simulation in which each group runs `A`, with remote clients. The arguments are those of [`simulate`].
-pub fn typed_world<A: App>(
+pub fn typed_world<A: Backend>(
     mut scenario: Scenario,
     command: &dyn Fn(&mut Random) -> A::Command,
     invariant: Arc<Invariant<A>>,
 ) -> World<'_, Typed<A>, impl Workload<Typed<A>> + use<'_, A>> {
     fit_to_any_app(&mut scenario);
     let violated = Violated::default();
-    let shared = violated.clone();
+    let (shared, seed) = (violated.clone(), scenario.seed);
     let callers = move || {
         let ledger = Arc::new(Mutex::new(Ledger { violated: shared.clone(), ..Ledger::default() }));
-        Callers { command, invariant: invariant.clone(), ledger, sent: 0 }
+        Callers { command, invariant: invariant.clone(), ledger, sent: 0, disks: Disks::new(seed) }
     };
     World::of_groups(scenario, callers).comparing().reporting(violated).with_remote_clients(
         |callers| {
             Box::new(Callers {
                 invariant: callers.invariant.clone(),
                 ledger: callers.ledger.clone(),
+                disks: Disks::new(0),
                 ..*callers
             })
         },
@@ -161,11 +163,29 @@ fn fit_to_any_app(scenario: &mut Scenario) {
 type Invariant<A> = dyn Fn(&A) -> bool + Send + Sync;
 
 /// The callers of one simulation.
-struct Callers<'a, A: App> {
+struct Callers<'a, A: Backend> {
     command: &'a dyn Fn(&mut Random) -> A::Command,
     invariant: Arc<Invariant<A>>,
     ledger: Arc<Mutex<Ledger>>,
     sent: u64,
+    disks: Disks<A>,
+}
+
+/// The files of the members' state machines, and the programs that use them.
+struct Disks<A: Backend> {
+    of_members: BTreeMap<NodeId, TestDiskOf<A>>,
+    /// In a run with an upgrade: the members whose first process, which has the previous version, has started.
+    started: Option<BTreeSet<NodeId>>,
+    random: Random,
+}
+
+impl<A: Backend> Disks<A> {
+    fn new(seed: u64) -> Self {
+        let mut random = Random::new(seed ^ 0x6469_736b);
+        let can_upgrade = TestDiskOf::<A>::HAS_MIGRATIONS && A::RULES.version > 0;
+        let started = (can_upgrade && random.chance(1, 2)).then(BTreeSet::new);
+        Self { of_members: BTreeMap::new(), started, random }
+    }
 }
 
 /// The steps that the members have applied, and the results that the clients have received.
@@ -188,7 +208,7 @@ fn lock(ledger: &Mutex<Ledger>) -> MutexGuard<'_, Ledger> {
 }
 
 impl Ledger {
-    fn check<A: App>(
+    fn check<A: Backend>(
         &mut self,
         step: &Step<'_, A>,
         invariant: &Invariant<A>,
@@ -196,7 +216,7 @@ impl Ledger {
         let has_same_events = self.events.record(step.number, step.events)?;
         let Some(&(state, reply)) = self.steps.get(step.number as usize - 1) else {
             (step.check_encodings)()?;
-            self.steps.push((fingerprint(step.app)?, step.reply));
+            self.steps.push(((step.fingerprint)()?, step.reply));
             if let Some(Origin { session, sequence, .. }) = step.origin
                 && let Some(first) = self.applied.insert((session, sequence), step.number)
             {
@@ -210,7 +230,7 @@ impl Ledger {
                 .ok_or("the invariant does not hold after it".into());
         };
         let what = match () {
-            () if fingerprint(step.app) != Ok(state) => "state",
+            () if (step.fingerprint)() != Ok(state) => "state",
             () if step.reply != reply => "reply",
             () if !has_same_events => "event",
             // Fields that are not serialized may differ.
@@ -225,7 +245,7 @@ impl Ledger {
     }
 }
 
-impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
+impl<A: Backend> Workload<Typed<A>> for Callers<'_, A> {
     type Model = Unrelated;
 
     fn model(&self) -> Unrelated {
@@ -234,11 +254,24 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
 
     fn machine(&mut self, id: NodeId) -> Typed<A> {
         let (invariant, ledger) = (self.invariant.clone(), self.ledger.clone());
-        let mut machine = Typed::new();
+        let is_upgraded = lock(&ledger).agreed.machine == A::RULES.version;
+        let is_older = !is_upgraded && self.disks.started.as_mut().is_some_and(|it| it.insert(id));
+        let disk = self.disks.of_members.entry(id).or_default();
+        let mut machine = on_test_disk(Typed::new(), disk, is_older);
         if id == NodeId(1) {
             machine.enable_checks();
         }
         inspected(machine, move |step| lock(&ledger).check(&step, &*invariant))
+    }
+
+    fn process_ends(&mut self, id: NodeId, loses_power: bool) {
+        if let Some(disk) = self.disks.of_members.get_mut(&id).filter(|_| loses_power) {
+            disk.cut_power(self.disks.random.draw());
+        }
+    }
+
+    fn disk_lost(&mut self, id: NodeId) {
+        self.disks.of_members.remove(&id);
     }
 
     fn next(&mut self, random: &mut Random) -> Request<u64> {
@@ -249,8 +282,10 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     }
 
     fn output(&mut self, _: &u64, result: &Bytes) -> Result<(), String> {
-        let reply = value_in(result).and_then(|value| reply_in::<A::Reply>(&value));
-        reply.map(drop).map_err(|error| error.to_string())
+        match value_in(result).and_then(|value| reply_in::<A::Reply>(&value)) {
+            Ok(_) | Err(CallError::Failed(_)) => Ok(()),
+            Err(error) => Err(error.to_string()),
+        }
     }
 
     fn read(&self, _: &u64, _: &Reader<A>) {}
@@ -260,12 +295,7 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     }
 
     fn digest(&self, machine: &mut Typed<A>) -> u64 {
-        let mut bytes = Vec::new();
-        let mut frozen = machine.state_to_compare().expect("a typed machine is compared");
-        if let Err(error) = frozen.read_chunk(usize::MAX, &mut bytes) {
-            panic!("{error}");
-        }
-        hash_bytes(&bytes)
+        hash_bytes(&read_all(machine.state_to_compare().expect("a typed machine is compared")))
     }
 
     fn examine(&self, _: &Reader<A>) -> Result<(), String> {
@@ -279,11 +309,11 @@ impl<A: App> Workload<Typed<A>> for Callers<'_, A> {
     }
 }
 
-impl<A: App> RemoteApp for Callers<'_, A> {
+impl<A: Backend> RemoteApp for Callers<'_, A> {
     fn command(&self, random: &mut Random) -> Bytes {
         let mut encoded = Vec::new();
         let accepted = encode_request(&(self.command)(random), &mut encoded).and_then(|()| {
-            let is_refused = A::check(&decode_request(&encoded)?).is_err();
+            let is_refused = (A::RULES.check)(&decode_request(&encoded)?).is_err();
             if is_refused { Ok(()) } else { admit::<A>(&encoded, None).map(drop) }
         });
         if let Err(error) = accepted {
@@ -361,7 +391,7 @@ impl Model for Unrelated {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use driftless_typed::Context;
+    use driftless_typed::{App, Context};
 
     #[derive(Default, serde::Serialize, serde::Deserialize)]
     struct Idle;

@@ -5,7 +5,7 @@ use crate::history::History;
 use crate::linearizable::Model;
 use crate::random::{Random, hash_bytes};
 use bytes::Bytes;
-use driftless_node::machine::StateMachine;
+use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::NodeId;
 
 /// Clients of a state machine, and the model against which their histories are checked.
@@ -169,11 +169,16 @@ pub enum Ask {
 
 /// The machine's complete state, as its snapshot encodes it.
 pub(crate) fn frozen_bytes<M: StateMachine>(machine: &mut M) -> Vec<u8> {
-    let mut frozen = machine.snapshot();
+    read_all(machine.snapshot())
+}
+
+pub(crate) fn read_all(mut frozen: Box<dyn Snapshot>) -> Vec<u8> {
     let mut bytes = Vec::new();
     loop {
         let before = bytes.len();
-        frozen.read_chunk(64 << 10, &mut bytes).expect("a snapshot in memory");
+        if let Err(error) = frozen.read_chunk(64 << 10, &mut bytes) {
+            panic!("{error}");
+        }
         if bytes.len() == before {
             return bytes;
         }

@@ -1,6 +1,6 @@
 //! Which commands may enter the log: those that every member can apply.
 
-use crate::app::App;
+use crate::backend_types::BackendTypes;
 use crate::encoding::{decode_request_marked, encode_request_marked};
 use crate::entry::{Entry, Origin};
 use crate::error::CallError;
@@ -20,27 +20,33 @@ pub struct Admitted {
 }
 
 /// Checks an encoded command with the code of the application.
-pub fn admit<A: App>(command: &[u8], origin: Option<Origin>) -> Result<Admitted, CallError> {
+pub fn admit<A: BackendTypes>(
+    command: &[u8],
+    origin: Option<Origin>,
+) -> Result<Admitted, CallError> {
     refusing_panics(|| check::<A>(decode_request_marked(command)?, command, origin))
 }
 
 /// Encodes and checks a command of the member's own process.
-pub fn admit_own<A: App>(command: &A::Command) -> Result<Admitted, CallError> {
+pub fn admit_own<A: BackendTypes>(command: &A::Command) -> Result<Admitted, CallError> {
     let mut encoded = Vec::with_capacity(128);
     refusing_panics(|| check::<A>(encode_request_marked(command, &mut encoded)?, &encoded, None))
 }
 
-fn check<A: App>(
+fn check<A: BackendTypes>(
     (decoded, has_marker): (A::Command, bool),
     command: &[u8],
     origin: Option<Origin>,
 ) -> Result<Admitted, CallError> {
-    A::check(&decoded).map_err(CallError::Invalid)?;
+    (A::RULES.check)(&decoded).map_err(CallError::Invalid)?;
     // The leader calls it when its disk is full, and cannot refuse a command for a panic then.
-    A::frees_space(&decoded);
+    (A::RULES.frees_space)(&decoded);
     let protocol = if has_marker { Version::EXACT_VALUES } else { Version::FIRST };
-    let needs = Versions { protocol, machine: A::since(&decoded) };
-    Ok(Admitted { entry: Entry::Command { writer: A::VERSION, origin, command }.encode(), needs })
+    let needs = Versions { protocol, machine: (A::RULES.since)(&decoded) };
+    Ok(Admitted {
+        entry: Entry::Command { writer: A::RULES.version, origin, command }.encode(),
+        needs,
+    })
 }
 
 impl Admitted {

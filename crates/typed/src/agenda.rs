@@ -1,5 +1,9 @@
 //! The agreed time, the timers and the random numbers, which all follow from the ticks in the log.
 
+mod rows;
+
+pub(crate) use rows::Clock;
+
 use driftless_machine::Tick;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -43,11 +47,15 @@ pub(crate) struct Agenda<C> {
     random: u64,
     timers_set: u64,
     timers: BTreeMap<TimerId, C>,
+    /// If the timers are in a database: those that have changed, each with its command if it was cancelled.
+    #[serde(skip, default = "Option::default")]
+    changes: Option<Vec<(TimerId, Option<C>)>>,
 }
 
 impl<C> Default for Agenda<C> {
     fn default() -> Self {
-        Self { elapsed_us: 0, since_epoch_us: 0, random: 0, timers_set: 0, timers: BTreeMap::new() }
+        let (timers, changes) = Default::default();
+        Self { elapsed_us: 0, since_epoch_us: 0, random: 0, timers_set: 0, timers, changes }
     }
 }
 
@@ -77,10 +85,13 @@ impl<C> Agenda<C> {
         self.timers.len() as u64
     }
 
-    /// SplitMix64 (Steele, Lea and Flood, 2014). Logs are replayed, so this can never change.
     pub(crate) fn random(&mut self) -> u64 {
-        self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        mix(self.random)
+        next_random(&mut self.random)
+    }
+
+    /// The start of a further sequence of random numbers, for the step with this number.
+    pub(crate) fn seed_of(&self, step: u64) -> u64 {
+        mix(self.random ^ mix(step))
     }
 
     pub(crate) fn schedule(&mut self, delay: Duration, command: C) -> TimerId {
@@ -89,17 +100,28 @@ impl<C> Agenda<C> {
         self.timers_set += 1;
         let id = TimerId(self.elapsed_us.saturating_add(delay_us), self.timers_set);
         self.timers.insert(id, command);
+        self.note_change(id, None);
         id
     }
 
     pub(crate) fn cancel(&mut self, timer: TimerId) -> bool {
-        self.timers.remove(&timer).is_some()
+        let Some(command) = self.timers.remove(&timer) else { return false };
+        self.note_change(timer, Some(command));
+        true
+    }
+
+    fn note_change(&mut self, timer: TimerId, cancelled: Option<C>) {
+        if let Some(changes) = &mut self.changes {
+            changes.push((timer, cancelled));
+        }
     }
 
     /// Removes the first timer if it is due.
     pub(crate) fn take_due(&mut self) -> Option<(TimerId, C)> {
         let first = self.timers.first_entry()?;
-        (first.key().0 <= self.elapsed_us).then(|| first.remove_entry())
+        let (timer, command) = (first.key().0 <= self.elapsed_us).then(|| first.remove_entry())?;
+        self.note_change(timer, None);
+        Some((timer, command))
     }
 
     /// The time until the next timer is due.
@@ -107,6 +129,13 @@ impl<C> Agenda<C> {
         let (TimerId(due_us, _), _) = self.timers.first_key_value()?;
         Some(Duration::from_micros(due_us.saturating_sub(self.elapsed_us)))
     }
+}
+
+/// SplitMix64 (Steele, Lea and Flood, 2014). Logs are replayed, so this can never change.
+#[inline]
+pub fn next_random(state: &mut u64) -> u64 {
+    *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
+    mix(*state)
 }
 
 /// Lets each bit of `word` change about half of the bits of the result.

@@ -1,12 +1,11 @@
-//! The traits that an application implements, and the context of `apply`.
+//! The traits that an application in a struct implements.
 
-use crate::agenda::{Agenda, AgreedTime, TimerId};
-use crate::encoding::{encode, encode_checked, fingerprint};
-use crate::feed::{Emitted, Feed};
-use bytes::Bytes;
+use crate::agenda::AgreedTime;
+use crate::backend_types::{BackendEvents, BackendQueries, BackendTypes, Rules};
+use crate::context::Context;
+use crate::error::CallError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::time::Duration;
 
 /// The state of a replicated service. A new cluster begins with the [`Default::default`] of one member,
 /// and every member applies the same commands in the same order.
@@ -88,77 +87,28 @@ pub trait Events: App {
     type Event: Serialize + DeserializeOwned;
 }
 
-/// Time, timers, random numbers and events for [`App::apply`]. They are the same on every member.
-///
-// The example needs a cluster, so `driftless` runs it.
-#[cfg_attr(not(doctest), doc = include_str!("examples/context.md"))]
-pub struct Context<'a, A: App> {
-    pub(crate) agenda: &'a mut Agenda<A::Command>,
-    pub(crate) version: u32,
-    /// The number of this call of `apply`.
-    pub(crate) step: u64,
-    pub(crate) timer: Option<TimerId>,
-    /// `None` in the copy that checks the state.
-    pub(crate) feed: Option<&'a Feed>,
-    /// The events of this call, if they are checked.
-    pub(crate) inspected: Option<Vec<Emitted>>,
+impl<A: App> BackendTypes for A {
+    type Command = <A as App>::Command;
+    type Reply = <A as App>::Reply;
+
+    const RULES: Rules<Self::Command> = Rules {
+        version: A::VERSION,
+        dropped_fields: A::DROPPED_FIELDS,
+        check: A::check,
+        since: A::since,
+        frees_space: A::frees_space,
+    };
 }
 
-impl<A: App> Context<'_, A> {
-    /// The time that the cluster has run, to a millisecond. It never goes back, and does not depend on
-    /// any wall clock. Without a pending timer, restarts can lose the time since the last command.
-    pub fn elapsed(&self) -> Duration {
-        self.agenda.elapsed()
-    }
+impl<A: Queries> BackendQueries for A {
+    type Query = <A as Queries>::Query;
+    type Answer = <A as Queries>::Answer;
 
-    /// The wall clock of the leader. It is as wrong as that clock, and may go back.
-    #[expect(clippy::disallowed_types, reason = "the value comes from the log")]
-    pub fn now(&self) -> std::time::SystemTime {
-        self.agenda.time().now()
+    fn answer_at(app: &A, query: Self::Query, time: AgreedTime) -> Result<Self::Answer, CallError> {
+        Ok(app.query_at(query, time))
     }
+}
 
-    /// A random number. It is not fit for secrets.
-    pub fn random(&mut self) -> u64 {
-        self.agenda.random()
-    }
-
-    /// The newest [`App::VERSION`] that all members have. Decide by it if a command has another effect
-    /// since some version.
-    pub fn version(&self) -> u32 {
-        self.version
-    }
-
-    /// Applies `command` once, when `delay` has passed: never earlier, and later if the cluster has no
-    /// leader then. Its reply is dropped.
-    pub fn after(&mut self, delay: Duration, command: A::Command) -> TimerId {
-        self.agenda.schedule(delay, command)
-    }
-
-    /// The timer whose command is being applied. `None`: a caller has sent the command.
-    pub fn timer(&self) -> Option<TimerId> {
-        self.timer
-    }
-
-    /// Cancels a timer. Returns false if it has fired or was cancelled already.
-    pub fn cancel(&mut self, timer: TimerId) -> bool {
-        self.agenda.cancel(timer)
-    }
-
-    /// Sends `event` to the subscribers of `topic`, on all members. It is not a part of the state. If it
-    /// cannot be encoded, they get a gap.
-    pub fn emit(&mut self, topic: impl AsRef<[u8]>, event: &A::Event)
-    where
-        A: Events,
-    {
-        let mut bytes = Vec::new();
-        let hash = match self.inspected {
-            Some(_) => encode_checked(event, &mut bytes).and_then(|()| fingerprint(event)),
-            None => encode(event, &mut bytes).map(|()| 0),
-        };
-        let content = hash.map(|hash| (bytes.into_boxed_slice().into(), hash));
-        let emitted =
-            Emitted { step: self.step, topic: Bytes::copy_from_slice(topic.as_ref()), content };
-        self.inspected.iter_mut().for_each(|events| events.push(emitted.clone()));
-        self.feed.inspect(|feed| feed.push(emitted));
-    }
+impl<A: Events> BackendEvents for A {
+    type Event = <A as Events>::Event;
 }

@@ -12,6 +12,9 @@ pub enum CallError {
     /// The request cannot be encoded or decoded, or [`App::check`](crate::App::check) has refused it.
     #[error("the request is invalid: {0}")]
     Invalid(String),
+    /// The `apply` or the query of an application in SQLite has returned this error. Nothing was changed.
+    #[error("{0}")]
+    Failed(String),
     /// The request is larger than the member accepts.
     #[error("the request has {bytes} bytes, but the limit is {bytes_max}")]
     TooLarge {

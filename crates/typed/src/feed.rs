@@ -49,6 +49,13 @@ pub struct Delivery {
     pub mark: u64,
 }
 
+/// The events and the marks of a batch that may still be undone.
+#[derive(Default)]
+pub(crate) struct Held {
+    pub(crate) events: Vec<Emitted>,
+    pub(crate) marks: Vec<(u64, u64)>,
+}
+
 #[derive(Default)]
 pub(crate) struct Feed(Mutex<Stored>);
 
@@ -149,6 +156,16 @@ impl Feed {
             marks.pop_front();
         }
         marks.push_back((step, stamp));
+    }
+
+    /// The batch with these events is committed.
+    pub(crate) fn accept(&self, Held { events, marks }: Held) {
+        for event in events {
+            self.push(event);
+        }
+        for (step, stamp) in marks {
+            self.mark(step, stamp);
+        }
     }
 
     pub(crate) fn cursors(&self) -> usize {

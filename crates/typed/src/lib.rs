@@ -13,9 +13,11 @@
 //! | path | contents |
 //! |---|---|
 //! | `replica.rs` | the replicated state: the application, its timers (`agenda.rs`) and the sessions of its clients |
-//! | `state.rs`, `frozen.rs` | its readers, and its snapshots (ADR 10) |
+//! | `state.rs`, `reader.rs` | its lock, and its readers |
+//! | `backend.rs` | what differs between the two kinds of state |
+//! | `in_memory/` | a struct: its snapshots (ADR 10), and the copy that finds mistakes in its tests |
+//! | `in_database/`, `rows.rs` | a database: its transactions, and the library's rows in it (ADR 18) |
 //! | `stored.rs` | the rules for the data of other versions of the program |
-//! | `checks.rs` | the copy that finds mistakes in the tests of an application |
 //! | `feed.rs` | the recent events, for subscribers (ADR 12) |
 //! | `encoding/` | the rules for what is stored and what is equal |
 //! | `remote/` | the client with its retries, and the port, which `driftless` and `driftless-sim` drive |
@@ -28,26 +30,34 @@
 mod admission;
 mod agenda;
 mod app;
-mod checks;
+mod backend;
+mod backend_types;
+mod context;
 mod encoding;
 mod entry;
 mod error;
 mod feed;
-mod frozen;
+mod in_database;
+mod in_memory;
 mod machine;
 mod panics;
+mod reader;
 mod remote;
 mod replica;
+mod rows;
 mod sessions;
 mod state;
 mod stored;
 
 pub use agenda::{AgreedTime, TimerId};
-pub use app::{App, Context, Events, Queries};
+pub use app::{App, Events, Queries};
+pub use backend::Backend;
+pub use backend_types::{BackendEvents, BackendQueries, BackendTypes};
+pub use context::Context;
 pub use error::CallError;
 pub use machine::Typed;
+pub use reader::Reader;
 pub use remote::request_id::{InvalidRequestId, RequestId};
-pub use state::Reader;
 
 // For `driftless` and the simulator.
 pub use admission::{AGREEMENT_WAIT, Admitted, admit, admit_own};
@@ -58,8 +68,11 @@ pub use encoding::{
 pub use entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
 pub use error::{command_error, read_error, unavailable};
 pub use feed::{Cursor, Delivery, Emitted, EventBudget};
-pub use machine::inspected;
+pub use machine::{inspected, on_test_disk};
 pub use panics::{current_command, panic_message, refusal_for_panic};
+pub use reader::{
+    answer_query, client_address_of, cursor_of, explain, is_answering, share_events, steps_of,
+};
 pub use remote::caller::{Caller, Done, Wish};
 pub use remote::hosts::acceptor::{AcceptedStream, Acceptor};
 pub use remote::hosts::caller_cache::CallerCache;
@@ -71,6 +84,10 @@ pub use remote::port::{Budget, Limits, Port, PortMember, Stage, TICK_INTERVAL, T
 pub use remote::route::HOST_IDS;
 pub use remote::wire;
 pub use replica::Step;
-pub use state::{
-    answer_query, client_address_of, cursor_of, explain, is_answering, share_events, steps_of,
-};
+
+// For `driftless-sqlite` and the simulator.
+pub use agenda::next_random;
+pub use backend::{TestDisk, TestDiskOf};
+pub use backend_types::{Outcome, Rules};
+pub use in_database::InDatabase;
+pub use in_database::database::{Conditions, Database, Syncer, VisitRow};

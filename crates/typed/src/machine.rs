@@ -1,24 +1,26 @@
 //! An application as a state machine of the byte interface.
 
-use crate::app::{App, Queries};
-use crate::checks::Checks;
-use crate::encoding::{decode_request, decode_tolerantly, encode_checked};
+use crate::app::App;
+use crate::backend::{Backend, Purpose, Store, TestDisk, TestDiskOf, Work};
+use crate::backend_types::BackendQueries;
+use crate::encoding::{decode_request, decode_tolerantly};
 use crate::entry::{Entry, succeeded};
 use crate::error::CallError;
-use crate::frozen::{Freeze, MakeCopy, Purpose};
 use crate::panics::catching;
+use crate::reader::Reader;
 use crate::replica::{Inspect, Output, Replica, Step, Ticks};
-use crate::state::{Reader, State, Stopwatch};
+use crate::state::{State, Stopwatch};
 use bytes::Bytes;
 use driftless_machine::{
-    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine, Tick,
+    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine, SyncJob, Tick,
 };
 use parking_lot::RwLock;
 use std::io::{self, Read};
-use std::sync::{Arc, Weak};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
-/// The [`StateMachine`] for an [`App`].
+/// The [`StateMachine`] for an [`App`], or for an application in SQLite.
 ///
 /// The machine encodes commands and replies, runs the timers, and takes the snapshots. Pass a new
 /// value to each member that you start. Use [`with_queries`](Self::with_queries) if clients in
@@ -26,8 +28,12 @@ use std::time::Duration;
 ///
 // The example needs a cluster, so `driftless` runs it.
 #[cfg_attr(not(doctest), doc = include_str!("examples/typed.md"))]
-pub struct Typed<A: App> {
+pub struct Typed<A: Backend> {
     reader: Reader<A>,
+    store: A::Store,
+    directory: Option<PathBuf>,
+    /// The version of the program. A simulation may lower it.
+    newest_version: u32,
     /// The entry with this program's `Default`, until the cluster has its initial state.
     initial: Option<Bytes>,
     version: u32,
@@ -37,24 +43,23 @@ pub struct Typed<A: App> {
     failure: Option<Failure>,
     /// Those of the last batch.
     reply_digests: Vec<ReplyDigest>,
-    /// The requests for the current state.
-    freezes: Vec<Weak<Freeze<A>>>,
-    make_copy: Option<MakeCopy<A>>,
-    checks: Option<Box<Checks<A>>>,
+    has_checks: bool,
     inspect: Option<Box<Inspect<A>>>,
 }
 
-impl<A: App> Typed<A> {
+impl<A: Backend> Typed<A> {
     /// A machine in the initial state. A member restores the current state from its disk.
     pub fn new() -> Self {
-        let (replica, mut state) = (Replica::<A>::default(), Vec::new());
-        // A state that cannot be stored is reported with each attempt at a snapshot.
-        let encoded = catching(|| encode_checked(&replica.app, &mut state)) == Ok(Ok(()));
-        let initial = encoded.then(|| Entry::Begin { writer: A::VERSION, state: &state }.encode());
+        let replica = Replica::new(A::Store::empty());
+        let initial = A::Store::initial_state(&replica.app)
+            .map(|state| Entry::Begin { writer: A::RULES.version, state: &state }.encode());
         let (feed, facts) = Default::default();
         let state = Arc::new(State { replica: RwLock::new(Ok(replica)), feed, facts });
         Self {
             reader: Reader { state, answer_query: None },
+            store: A::Store::default(),
+            directory: None,
+            newest_version: A::RULES.version,
             initial,
             version: 0,
             ticks: Ticks::default(),
@@ -62,79 +67,62 @@ impl<A: App> Typed<A> {
             next_timer: None,
             failure: None,
             reply_digests: Vec::new(),
-            freezes: Vec::new(),
-            make_copy: None,
-            checks: None,
+            has_checks: false,
             inspect: None,
         }
     }
 
-    /// A machine in the initial state that also answers the [`Queries`] of clients.
+    /// A machine in the initial state that also answers the [`Queries`](crate::Queries) of clients.
     pub fn with_queries() -> Self
     where
-        A: Queries,
+        A: BackendQueries,
     {
         let mut machine = Self::new();
         machine.reader.answer_query = Some(|app, query, time| {
-            let answer = app.query_at(decode_request(query)?, time);
+            let answer = A::answer_at(app, decode_request(query)?, time)?;
             succeeded(&answer)
                 .map_err(|why| CallError::Refused(format!("the answer cannot be encoded: {why}")))
         });
         machine
     }
 
-    /// Takes snapshots and comparisons from a clone of the state. Commands then wait only for the clone,
-    /// and not while the state is encoded.
-    ///
-    /// This helps if the large parts of the state are persistent collections, such as those of `imbl`,
-    /// which are cloned in constant time. Timers and the stored replies of sessions are cloned one by
-    /// one. A clone must not change when `apply` changes the original, as it would through an
-    /// `Arc<Mutex<T>>`.
-    #[must_use]
-    pub fn with_frozen_copies(self) -> Self
-    where
-        A: Clone,
-        A::Command: Clone,
-    {
-        Self { make_copy: Some(Replica::copy), ..self }
-    }
-
-    fn freeze(&mut self, purpose: Purpose) -> Box<dyn Snapshot> {
-        let freeze = Freeze::new(self.reader.state.clone(), purpose, self.make_copy);
-        self.freezes.retain(|freeze| freeze.strong_count() > 0);
-        self.freezes.push(Arc::downgrade(&freeze));
-        freeze.into_snapshot()
-    }
-
-    /// Returns the state, once no snapshot or comparison needs it to stay as it is.
-    fn state_to_change(&mut self) -> Arc<State<A>> {
-        self.freezes.drain(..).filter_map(|it| it.upgrade()).for_each(|it| it.capture());
-        self.reader.state.clone()
-    }
-
     fn apply_to(
         &mut self,
         replica: &mut Replica<A>,
-        commands: &[Bytes],
+        batch: &Batch<'_>,
     ) -> Result<Vec<Bytes>, Failure> {
-        let (mut ticks, began) = (std::mem::take(&mut self.ticks), Stopwatch::now());
-        let is_checked = self.checks.is_some() || self.inspect.is_some();
-        let mut output = Output::new(commands.len(), is_checked);
-        (output.feed, output.inspect) = (Some(&*self.reader.state.feed), self.inspect.as_deref());
+        let (ticks, began) = (std::mem::take(&mut self.ticks), Stopwatch::now());
+        let has_ticks = ticks.first.is_some() || !ticks.later.is_empty();
+        let feed = &*self.reader.state.feed;
+        let mut output =
+            Output::new(batch.commands.len(), self.has_checks || self.inspect.is_some());
+        (output.feed, output.inspect) = (Some(feed), self.inspect.as_deref());
         output.reply_bytes_left = self.reply_bytes_max;
         output.digests = std::mem::take(&mut self.reply_digests);
         output.digests.clear();
-        replica.apply(self.version, &ticks, commands, &mut output)?;
-        let Output { replies, digests, hash, .. } = output;
+
+        let work = Work { batch, version: self.version, ticks, has_checks: self.has_checks };
+        self.store.apply(replica, work, &mut output)?;
+
+        let Output { replies, digests, held, .. } = output;
+        if let Some(held) = held {
+            feed.accept(held);
+        }
         self.reply_digests = digests;
-        if replies.len() < commands.len() {
-            ticks.later.retain(|(commands_before, _)| *commands_before < replies.len());
-        }
-        if let Some(checks) = &mut self.checks {
-            checks.check(replica, (self.version, &ticks, &commands[..replies.len()]), hash)?;
-        }
-        self.note_state(replica, began, ticks.first.is_some() || !ticks.later.is_empty());
+        self.note_state(replica, began, has_ticks);
         Ok(replies)
+    }
+
+    /// The state has come from a snapshot or from the disk.
+    fn note_loaded_state(&mut self) {
+        let state = self.reader.state.clone();
+        let position = state.read(|replica| {
+            self.note_state(replica, Stopwatch::now(), true);
+            (replica.steps, replica.agenda.stamp())
+        });
+        if let Ok((steps, stamp)) = position {
+            state.feed.restart(steps, stamp);
+        }
     }
 
     /// Notes what the member and the readers ask for after each change of the state.
@@ -153,32 +141,89 @@ impl<A: App> Typed<A> {
     }
 }
 
-impl<A: App> Default for Typed<A> {
+impl<A: App> Typed<A> {
+    /// Takes snapshots and comparisons from a clone of the state. Commands then wait only for the clone,
+    /// and not while the state is encoded.
+    ///
+    /// This helps if the large parts of the state are persistent collections, such as those of `imbl`,
+    /// which are cloned in constant time. Timers and the stored replies of sessions are cloned one by
+    /// one. A clone must not change when `apply` changes the original, as it would through an
+    /// `Arc<Mutex<T>>`.
+    #[must_use]
+    pub fn with_frozen_copies(mut self) -> Self
+    where
+        A: Clone,
+        A::Command: Clone,
+    {
+        self.store.make_copy = Some(Replica::copy);
+        self
+    }
+}
+
+impl<A: Backend> Default for Typed<A> {
     fn default() -> Self {
         Self::new()
     }
 }
 
 /// Calls `inspect` after each command and timer. Its error stops the member.
-pub fn inspected<A: App>(
+pub fn inspected<A: Backend>(
     machine: Typed<A>,
     inspect: impl Fn(Step<'_, A>) -> Result<(), String> + Send + 'static,
 ) -> Typed<A> {
     Typed { inspect: Some(Box::new(inspect)), ..machine }
 }
 
-impl<A: App> StateMachine for Typed<A> {
+/// Lets a machine of a simulation use `disk`. If it `is_older`, it supports only the previous version.
+pub fn on_test_disk<A: Backend>(
+    mut machine: Typed<A>,
+    disk: &mut TestDiskOf<A>,
+    is_older: bool,
+) -> Typed<A> {
+    if let Ok(replica) = &mut *machine.reader.state.replica.write() {
+        disk.attach(&mut replica.app);
+    }
+    if is_older {
+        machine.newest_version = machine.newest_version.saturating_sub(1);
+        machine.initial =
+            Some(Entry::Begin { writer: machine.newest_version, state: &[] }.encode());
+    }
+    machine
+}
+
+impl<A: Backend> StateMachine for Typed<A> {
     type Reader = Reader<A>;
 
+    fn use_directory(&mut self, directory: &Path) {
+        self.directory = Some(directory.to_owned());
+    }
+
     fn open(&mut self) -> Durable {
+        match self.store.open(&self.reader.state, self.directory.as_deref()) {
+            Ok(durable) if durable.position.index > 0 => {
+                self.note_loaded_state();
+                return durable;
+            }
+            Ok(_) => {}
+            Err(why) => self.failure = Some(Failure { command: None, why }),
+        }
         Durable::default()
     }
 
+    fn sync_job(&mut self) -> Option<SyncJob> {
+        self.store.sync_job()
+    }
+
+    fn check_database(&self, file: &Path) -> Result<(), String> {
+        A::Store::check_database(file)
+    }
+
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        let state = self.state_to_change();
+        self.store.release_state();
+        let state = self.reader.state.clone();
         let mut locked = state.replica.write();
         let Ok(replica) = locked.as_mut() else { return Vec::new() };
-        let (applied, steps) = (self.apply_to(replica, batch.commands), replica.steps);
+        let (applied, steps) = (self.apply_to(replica, batch), replica.steps);
         match applied {
             Ok(replies) => {
                 // A subscriber that wakes up must find the state unlocked.
@@ -204,11 +249,11 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        self.freeze(Purpose::Snapshot)
+        self.store.freeze(&self.reader.state, Purpose::Snapshot)
     }
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
-        Some(self.freeze(Purpose::Comparison))
+        Some(self.store.freeze(&self.reader.state, Purpose::Comparison))
     }
 
     fn reply_digests(&self, out: &mut Vec<ReplyDigest>) {
@@ -218,11 +263,12 @@ impl<A: App> StateMachine for Typed<A> {
     fn frees_space(entry: &Bytes) -> bool {
         // Without a session, no client could send a command that does.
         let Some(Entry::Command { command, .. }) = Entry::decode(entry) else { return true };
-        catching(|| decode_tolerantly(command).is_ok_and(|it| A::frees_space(&it))) == Ok(true)
+        catching(|| decode_tolerantly(command).is_ok_and(|it| (A::RULES.frees_space)(&it)))
+            == Ok(true)
     }
 
     fn newest_version(&self) -> u32 {
-        A::VERSION
+        self.newest_version
     }
 
     fn use_version(&mut self, version: u32) {
@@ -258,7 +304,7 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn enable_checks(&mut self) {
-        self.checks = Some(Box::new(Checks::new()));
+        self.has_checks = true;
     }
 
     fn metrics(reader: &Reader<A>) -> Vec<(&'static str, &'static str, f64)> {
@@ -282,21 +328,32 @@ impl<A: App> StateMachine for Typed<A> {
     }
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
-        let mut bytes = Vec::new();
-        snapshot.read_to_end(&mut bytes)?;
-        let state = self.state_to_change();
-        let replica = Replica::decode(&bytes).map_err(|why| {
-            // The file is intact, so the snapshot of another member would not help.
-            self.failure = Some(Failure { command: None, why: why.clone() });
-            io::Error::new(io::ErrorKind::InvalidData, why)
-        })?;
-        let (steps, stamp) = (replica.steps, replica.agenda.stamp());
-        self.checks.iter_mut().for_each(|checks| **checks = Checks::new());
-        self.note_state(&replica, Stopwatch::now(), true);
-        state.facts.lock().bytes = bytes.len();
-        // The old state is freed without the lock.
-        let _old = std::mem::replace(&mut *state.replica.write(), Ok(replica));
-        state.feed.restart(steps, stamp);
-        Ok(())
+        let mut snapshot = Watched { snapshot, error: None };
+        let Err(why) = self.store.restore(&self.reader.state, &mut snapshot) else {
+            self.note_loaded_state();
+            return Ok(());
+        };
+        if let Some(error) = snapshot.error {
+            return Err(error.into());
+        }
+
+        // The file is intact, so the snapshot of another member would not help.
+        self.failure = Some(Failure { command: None, why: why.clone() });
+        Err(io::Error::new(io::ErrorKind::InvalidData, why).into())
+    }
+}
+
+/// Keeps the error of a snapshot file apart from those of its content.
+struct Watched<'a> {
+    snapshot: &'a mut dyn Read,
+    error: Option<io::Error>,
+}
+
+impl Read for Watched<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.snapshot.read(buffer).map_err(|error| match error.kind() {
+            io::ErrorKind::Interrupted => error,
+            _ => self.error.insert(error).kind().into(),
+        })
     }
 }

@@ -1,87 +1,33 @@
-//! A member's state, and its readers (ADR 10).
+//! The readers of a member's state.
 
 use crate::agenda::AgreedTime;
-use crate::app::App;
+use crate::backend::{Backend, Store};
 use crate::entry::ClientAddress;
-use crate::error::{CallError, unavailable};
-use crate::feed::{Cursor, EventBudget, Feed};
+use crate::error::CallError;
+use crate::feed::{Cursor, EventBudget};
 use crate::panics::refusing_panics;
-use crate::replica::Replica;
+use crate::state::{State, failed};
 use bytes::Bytes;
-use parking_lot::{Mutex, RwLock};
-use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
-use std::time::Duration;
 
 pub(crate) type AnswerQuery<A> = fn(&A, &[u8], AgreedTime) -> Result<Bytes, CallError>;
 
 /// Reads the state of a [`Typed`](crate::Typed) machine from any thread.
-pub struct Reader<A: App> {
+pub struct Reader<A: Backend> {
     pub(crate) state: Arc<State<A>>,
     pub(crate) answer_query: Option<AnswerQuery<A>>,
-}
-
-/// The parts of a machine that it shares with its readers.
-pub(crate) struct State<A: App> {
-    /// After a failure has left the state half changed, this is the cause.
-    pub(crate) replica: RwLock<Result<Replica<A>, String>>,
-    pub(crate) feed: Arc<Feed>,
-    pub(crate) facts: Mutex<Facts>,
-}
-
-/// The facts about the state that the port and the metrics need. They never wait for a command or a
-/// query.
-#[derive(Default)]
-pub(crate) struct Facts {
-    pub(crate) addresses: BTreeMap<u64, ClientAddress>,
-    pub(crate) sessions: u64,
-    pub(crate) timers: u64,
-    /// The size of the state when it was last encoded, compared or restored.
-    pub(crate) bytes: usize,
-    pub(crate) apply_time: Duration,
-    /// The time of the last tick, and since when this member has it.
-    pub(crate) time: Option<(AgreedTime, Stopwatch)>,
-    pub(crate) failure: Option<String>,
-    pub(crate) is_answering: bool,
-}
-
-#[expect(clippy::disallowed_types, reason = "only queries and metrics use it, never `apply`")]
-pub(crate) type Stopwatch = std::time::Instant;
-
-thread_local!(static IS_READING: Cell<bool> = const { Cell::new(false) });
-
-/// Restores `IS_READING`, also after a panic.
-struct Reading(bool);
-
-impl Drop for Reading {
-    fn drop(&mut self) {
-        IS_READING.set(self.0);
-    }
-}
-
-impl<A: App> State<A> {
-    pub(crate) fn read<T>(&self, read: impl FnOnce(&Replica<A>) -> T) -> Result<T, CallError> {
-        let outer = Reading(IS_READING.replace(true));
-        // A read lets a waiting command go first, unless that command waits for an outer read.
-        let replica = if outer.0 { self.replica.read_recursive() } else { self.replica.read() };
-        replica.as_ref().map(read).map_err(|why| failed(why, false))
-    }
-}
-
-fn failed(why: &str, may_be_done: bool) -> CallError {
-    unavailable(format!("the state machine of this member has failed: {why}"), may_be_done)
 }
 
 // These functions are no methods, because applications see all methods of a `Reader`.
 
 /// Whether a query has the state, and does not wait for its lock.
-pub fn is_answering<A: App>(reader: &Reader<A>) -> bool {
+pub fn is_answering<A: Backend>(reader: &Reader<A>) -> bool {
     reader.state.facts.lock().is_answering
 }
 
 /// Replaces the error of a call with its cause, if the state machine has failed.
-pub fn explain<A: App>(reader: &Reader<A>, error: CallError) -> CallError {
+pub fn explain<A: Backend>(reader: &Reader<A>, error: CallError) -> CallError {
     match (&reader.state.facts.lock().failure, error) {
         (Some(why), CallError::Unavailable { may_be_done, .. }) => failed(why, may_be_done),
         (_, error) => error,
@@ -89,12 +35,12 @@ pub fn explain<A: App>(reader: &Reader<A>, error: CallError) -> CallError {
 }
 
 /// Counts the events of this state machine in `budget`.
-pub fn share_events<A: App>(reader: &Reader<A>, budget: Arc<EventBudget>) {
+pub fn share_events<A: Backend>(reader: &Reader<A>, budget: Arc<EventBudget>) {
     reader.state.feed.share(budget);
 }
 
 /// The result of an encoded query.
-pub fn answer_query<A: App>(reader: &Reader<A>, query: &[u8]) -> Result<Bytes, CallError> {
+pub fn answer_query<A: Backend>(reader: &Reader<A>, query: &[u8]) -> Result<Bytes, CallError> {
     let why = "the member answers no queries: start it with `Typed::with_queries`";
     let answer = reader.answer_query.ok_or_else(|| CallError::Refused(why.into()))?;
     let answer = reader.read(|app| {
@@ -105,26 +51,37 @@ pub fn answer_query<A: App>(reader: &Reader<A>, query: &[u8]) -> Result<Bytes, C
     answer?
 }
 
-/// The number of calls of [`App::apply`] that have led to the state.
-pub fn steps_of<A: App>(reader: &Reader<A>) -> Option<u64> {
+/// The number of calls of `apply` that have led to the state.
+pub fn steps_of<A: Backend>(reader: &Reader<A>) -> Option<u64> {
     reader.state.read(|replica| replica.steps).ok()
 }
 
 /// Reads the events of `topic` after a step, or else from now on. Call it after a read barrier.
-pub fn cursor_of<A: App>(reader: &Reader<A>, topic: &[u8], after: Option<u64>) -> Cursor {
+pub fn cursor_of<A: Backend>(reader: &Reader<A>, topic: &[u8], after: Option<u64>) -> Cursor {
     reader.state.feed.cursor(topic, after)
 }
 
 /// Where a member listens for clients.
-pub fn client_address_of<A: App>(reader: &Reader<A>, member: u64) -> Option<ClientAddress> {
+pub fn client_address_of<A: Backend>(reader: &Reader<A>, member: u64) -> Option<ClientAddress> {
     reader.state.facts.lock().addresses.get(&member).cloned()
 }
 
-impl<A: App> Reader<A> {
-    /// Reads the state as this member has it now, which may be outdated. Commands wait meanwhile.
-    /// `read` may itself call this method.
+impl<A: Backend> Reader<A> {
+    /// Reads the state as this member has it now, which may be outdated. Commands wait meanwhile,
+    /// if the state is a struct. `read` may itself call this method.
     pub fn read<T>(&self, read: impl FnOnce(&A) -> T) -> Result<T, CallError> {
-        self.state.read(|replica| read(&replica.app))
+        let checked = |app: &A| {
+            let result = read(app);
+            A::Store::check_read(app).map(|()| result).map_err(|why| failed(&why, false))
+        };
+        let begun = self.state.read(|replica| match A::Store::view(&replica.app) {
+            Some(view) => Continue((checked, view)),
+            None => Break(checked(&replica.app)),
+        });
+        match begun? {
+            Continue((checked, view)) => checked(&view),
+            Break(result) => result,
+        }
     }
 
     /// The agreed time as this member estimates it now.
@@ -146,7 +103,7 @@ impl<A: App> Reader<A> {
     }
 }
 
-impl<A: App> Clone for Reader<A> {
+impl<A: Backend> Clone for Reader<A> {
     fn clone(&self) -> Self {
         Self { state: self.state.clone(), answer_query: self.answer_query }
     }

@@ -1,35 +1,35 @@
 //! The replicated state: the application, its timers and the sessions of its clients.
 
 use crate::agenda::{Agenda, TimerId, micros};
-use crate::app::{App, Context};
-use crate::encoding::{Summary, decode_strictly};
-use crate::encoding::{encode_checked, encode_summarized, fingerprint, summarize};
-use crate::entry::{ClientAddress, Entry, FORMAT, Origin, ResultBuffers};
+use crate::backend_types::{BackendTypes, Outcome};
+use crate::context::Context;
+use crate::encoding::{encode_checked, fingerprint};
+use crate::entry::{ClientAddress, Entry, Origin, ResultBuffers};
 use crate::entry::{failed, replied_in, succeeded_in};
 use crate::error::CallError;
-use crate::feed::{Emitted, Feed};
+use crate::feed::{Emitted, Feed, Held};
 use crate::panics::{applying, catching};
 use crate::sessions::Sessions;
-use crate::stored::{Stored, decode};
-use bytes::{Buf, BufMut, Bytes};
+use crate::stored::{Stored, decode, foreign};
+use bytes::Bytes;
 use driftless_machine::{Failure, ReplyDigest, Tick};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// Follows a snapshot from before the initial state. Members of protocol 3 ignore it.
-const NOT_BEGUN: &[u8] = b"\xc1\xc1not begun";
+/// The digest of the reply to a failed command. Programs may word its error differently.
+const FAILED_DIGEST: u64 = 1;
 
 /// Everything that a snapshot contains.
 #[derive(Serialize, Deserialize)]
-#[serde(bound = "")]
-pub(crate) struct Replica<A: App> {
+#[serde(bound(serialize = "A: Serialize", deserialize = "A: Deserialize<'de>"))]
+pub struct Replica<A: BackendTypes> {
     /// The agreed version. A snapshot has it in its header.
     #[serde(skip)]
-    version: u32,
+    pub(crate) version: u32,
     /// Whether `app` is the state of the cluster, and no longer the `Default` of this program.
     #[serde(skip)]
     pub(crate) has_begun: bool,
-    /// The number of calls of [`App::apply`].
+    /// The number of calls of `apply`.
     pub(crate) steps: u64,
     pub(crate) agenda: Agenda<A::Command>,
     pub(crate) sessions: Sessions,
@@ -37,13 +37,34 @@ pub(crate) struct Replica<A: App> {
     pub(crate) app: A,
 }
 
-/// The result of one call of [`App::apply`], for the checks of the simulator.
+/// Calls the application `A`. An error means that the member cannot continue.
+pub trait Execute<A: BackendTypes> {
+    /// Applies the entry with which the cluster begins, which version `writer` has encoded.
+    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), String>;
+
+    /// Calls the application.
+    fn execute(
+        app: &mut A,
+        command: A::Command,
+        context: &mut Context<'_, A>,
+    ) -> Result<Outcome<A>, String>;
+
+    /// A hash of the application's state, for the simulator.
+    fn fingerprint(app: &A) -> Result<u64, String>;
+
+    /// Fails unless `replica` would be restored as it is now.
+    fn check_stored(replica: &Replica<A>) -> Result<(), String>;
+}
+
+/// The result of one call of `apply`, for the checks of the simulator.
 pub struct Step<'a, A> {
     /// The number of the call, which is the same on all members.
     pub number: u64,
     /// The state after the call.
     pub app: &'a A,
-    /// The request of a client that it belongs to.
+    /// Returns a hash of that state.
+    pub fingerprint: &'a dyn Fn() -> Result<u64, String>,
+    /// The request of a client that it belongs to, unless the command has failed.
     pub origin: Option<Origin>,
     /// The fingerprint of the reply.
     pub reply: u64,
@@ -65,9 +86,9 @@ pub(crate) struct Ticks {
 }
 
 /// The output of a batch, besides the new state.
-pub(crate) struct Output<'a, A> {
+pub struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
-    /// The digests of the replies that [`App::apply`] has given.
+    /// The digests of the replies that `apply` has given.
     pub(crate) digests: Vec<ReplyDigest>,
     /// The batch ends early when its replies have used these up.
     pub(crate) reply_bytes_left: usize,
@@ -75,6 +96,8 @@ pub(crate) struct Output<'a, A> {
     pub(crate) hash: Option<u64>,
     /// `None` if the events are not needed.
     pub(crate) feed: Option<&'a Feed>,
+    /// Set instead of `feed` if commands can be undone.
+    pub(crate) held: Option<Held>,
     pub(crate) inspect: Option<&'a Inspect<A>>,
     buffers: ResultBuffers,
 }
@@ -82,31 +105,29 @@ pub(crate) struct Output<'a, A> {
 impl<A> Output<'_, A> {
     pub(crate) fn new(commands: usize, is_checked: bool) -> Self {
         let (replies, hash) = (Vec::with_capacity(commands), is_checked.then_some(0));
-        let (digests, feed, inspect) = Default::default();
+        let (digests, feed, held, inspect) = Default::default();
         let buffers = ResultBuffers::new(commands);
-        Self { replies, digests, reply_bytes_left: usize::MAX, hash, feed, inspect, buffers }
+        Self { replies, digests, reply_bytes_left: usize::MAX, hash, feed, held, inspect, buffers }
+    }
+
+    /// The batch begins, perhaps for a second time. Its commands can be undone, and it cannot end early.
+    pub(crate) fn begin_transaction(&mut self) {
+        self.replies.clear();
+        self.digests.clear();
+        self.reply_bytes_left = usize::MAX;
+        self.hash = self.hash.map(|_| 0);
+        (self.feed, self.held) = (None, Some(Held::default()));
     }
 }
 
-impl<A: App> Default for Replica<A> {
-    fn default() -> Self {
-        let (agenda, sessions, addresses, app) = Default::default();
+impl<A: BackendTypes> Replica<A> {
+    pub(crate) fn new(app: A) -> Self {
+        let (agenda, sessions, addresses) = Default::default();
         Self { version: 0, has_begun: false, steps: 0, agenda, sessions, addresses, app }
-    }
-}
-
-impl<A: App> Replica<A> {
-    pub(crate) fn copy(&self) -> Self
-    where
-        A: Clone,
-        A::Command: Clone,
-    {
-        let (agenda, sessions) = (self.agenda.clone(), self.sessions.clone());
-        Self { agenda, sessions, addresses: self.addresses.clone(), app: self.app.clone(), ..*self }
     }
 
     /// Applies a batch, or its first commands. After an error, the state may be half changed.
-    pub(crate) fn apply(
+    pub(crate) fn apply<E: Execute<A>>(
         &mut self,
         version: u32,
         ticks: &Ticks,
@@ -118,7 +139,7 @@ impl<A: App> Replica<A> {
         applying(command);
         let applied = catching(|| {
             if let Some(tick) = ticks.first {
-                self.apply_tick(tick, output)?;
+                self.apply_tick::<E>(tick, output)?;
             }
             let mut later_ticks = ticks.later.iter().enumerate().peekable();
             loop {
@@ -127,14 +148,14 @@ impl<A: App> Replica<A> {
                     // In a failure, the numbers of these ticks follow those of the commands.
                     command = Some(entries.len() + number);
                     applying(command);
-                    self.apply_tick(*tick, output)?;
+                    self.apply_tick::<E>(*tick, output)?;
                     continue;
                 }
 
                 let Some(entry) = entries.get(done) else { return Ok(()) };
                 command = Some(done);
                 applying(command);
-                let reply = self.apply_entry(entry, output)?;
+                let reply = self.apply_entry::<E>(entry, output)?;
                 output.reply_bytes_left = output.reply_bytes_left.saturating_sub(reply.len());
                 output.replies.push(reply);
                 // A batch with all of its replies is complete, so its last ticks must follow.
@@ -155,17 +176,27 @@ impl<A: App> Replica<A> {
     }
 
     /// Advances the time, and fires the timers that are due.
-    fn apply_tick(&mut self, tick: Tick, output: &mut Output<'_, A>) -> Result<(), String> {
+    fn apply_tick<E: Execute<A>>(
+        &mut self,
+        tick: Tick,
+        output: &mut Output<'_, A>,
+    ) -> Result<(), String> {
         self.agenda.advance(tick);
         output.feed.inspect(|feed| feed.mark(self.steps, self.agenda.stamp()));
+        output.held.iter_mut().for_each(|held| held.marks.push((self.steps, self.agenda.stamp())));
         self.sessions.expire(micros(self.agenda.elapsed()));
         while let Some((timer, due)) = self.agenda.take_due() {
-            self.step(due, (Some(timer), None), output)?;
+            // No caller waits for the outcome.
+            let _ = self.step::<E>(due, (Some(timer), None), output)?;
         }
         Ok(())
     }
 
-    fn apply_entry(&mut self, entry: &[u8], output: &mut Output<'_, A>) -> Result<Bytes, String> {
+    fn apply_entry<E: Execute<A>>(
+        &mut self,
+        entry: &[u8],
+        output: &mut Output<'_, A>,
+    ) -> Result<Bytes, String> {
         let now_us = micros(self.agenda.elapsed());
         match Entry::decode(entry).ok_or_else(|| foreign("command"))? {
             Entry::Command { writer, origin, command } => {
@@ -174,8 +205,11 @@ impl<A: App> Replica<A> {
                     return Ok(result);
                 }
                 let command = decode::<A, _>(Stored::Command, command, writer)?;
-                let reply = self.step(command, (None, origin), output)?;
-                let result = match replied_in(&reply, &mut output.buffers) {
+                let encoded = match self.step::<E>(command, (None, origin), output)? {
+                    Ok(reply) => replied_in(&reply, &mut output.buffers),
+                    Err(why) => Ok((failed(&CallError::Failed(why)), FAILED_DIGEST)),
+                };
+                let result = match encoded {
                     Ok((result, digest)) => {
                         output.digests.push(ReplyDigest { command: output.replies.len(), digest });
                         result
@@ -203,7 +237,9 @@ impl<A: App> Replica<A> {
                 }
             }
             Entry::Begin { writer, state } => {
-                self.begin(writer, state)?;
+                if !std::mem::replace(&mut self.has_begun, true) {
+                    E::begin(self, writer, state)?;
+                }
                 succeeded_in(&(), &mut output.buffers)
             }
             Entry::Announce(address) => {
@@ -214,115 +250,49 @@ impl<A: App> Replica<A> {
     }
 
     /// Calls the application, for a timer or for the request of a client.
-    fn step(
+    fn step<E: Execute<A>>(
         &mut self,
         command: A::Command,
         (timer, origin): (Option<TimerId>, Option<Origin>),
         output: &mut Output<'_, A>,
-    ) -> Result<A::Reply, String> {
+    ) -> Result<Outcome<A>, String> {
         let mut context = Context {
             agenda: &mut self.agenda,
             version: self.version,
             step: self.steps + 1,
             timer,
             feed: output.feed,
+            held: output.held.as_mut().map(|held| &mut held.events),
             inspected: output.hash.map(|_| Vec::new()),
         };
-        let reply = self.app.apply(command, &mut context);
+        let outcome = E::execute(&mut self.app, command, &mut context)?;
         let events = &context.inspected.unwrap_or_default();
         self.steps += 1;
         self.has_begun = true;
-        let Some(sum) = &mut output.hash else { return Ok(reply) };
-        let hash = fingerprint(&reply).unwrap_or(0);
+        let Some(sum) = &mut output.hash else { return Ok(outcome) };
+        let hash = outcome.as_ref().map_or(FAILED_DIGEST, |reply| fingerprint(reply).unwrap_or(0));
         let emitted = events.iter().map(|it| (&it.topic, it.content.as_ref().map(|it| it.1)));
         *sum = fingerprint(&(*sum, hash, emitted.collect::<Vec<_>>()))?;
         if let Some(inspect) = output.inspect {
             let check_encodings = &|| {
-                encode_checked(&reply, &mut Vec::new())
-                    .map_err(|why| format!("its reply does not reach the caller: {why}"))?;
-                let decoded = self.encode(0).and_then(|(bytes, it)| Self::decode_again(&bytes, it));
-                decoded.map(drop).map_err(|why| unstorable::<A>(&why))
+                if let Ok(reply) = &outcome {
+                    encode_checked(reply, &mut Vec::new())
+                        .map_err(|why| format!("its reply does not reach the caller: {why}"))?;
+                }
+                E::check_stored(self)
             };
-            let (number, app) = (self.steps, &self.app);
-            inspect(Step { number, app, origin, reply: hash, events, check_encodings })?;
+            let (number, app, origin) = (self.steps, &self.app, origin.filter(|_| outcome.is_ok()));
+            let fingerprint = &|| E::fingerprint(app);
+            inspect(Step {
+                number,
+                app,
+                fingerprint,
+                origin,
+                reply: hash,
+                events,
+                check_encodings,
+            })?;
         }
-        Ok(reply)
+        Ok(outcome)
     }
-
-    /// Adopts the initial state of the cluster, unless the replica has begun already.
-    fn begin(&mut self, writer: u32, state: &[u8]) -> Result<(), String> {
-        if !std::mem::replace(&mut self.has_begun, true) {
-            let app = decode::<A, A>(Stored::InitialState, state, writer)?;
-            // `Default` may have set fields that are not serialized.
-            if summarize(&app) != summarize(&self.app) {
-                self.app = app;
-                self.app.after_restore();
-            }
-        }
-        Ok(())
-    }
-
-    /// The part that all members of one version have in common. The replies in the sessions may come
-    /// from an earlier program.
-    pub(crate) fn compared(&self) -> impl Serialize {
-        (self.steps, &self.agenda, self.has_begun.then_some(&self.app))
-    }
-
-    pub(crate) fn encode(&self, expected_bytes: usize) -> Result<(Bytes, Summary), String> {
-        let mut out = Vec::with_capacity(expected_bytes + expected_bytes / 4);
-        out.put_u8(FORMAT);
-        out.put_u32_le(A::VERSION);
-        out.put_u32_le(self.version);
-        let summary = encode_summarized(self, &mut out)?;
-        if !self.has_begun {
-            out.put_slice(NOT_BEGUN);
-        }
-        Ok((out.into(), summary))
-    }
-
-    pub(crate) fn decode(mut snapshot: &[u8]) -> Result<Self, String> {
-        let header = (snapshot.try_get_u8(), snapshot.try_get_u32_le(), snapshot.try_get_u32_le());
-        let (Ok(FORMAT), Ok(writer), Ok(version)) = header else { return Err(foreign("snapshot")) };
-        if version > A::VERSION {
-            return Err(format!(
-                "the snapshot needs version {version} of the program, and this is version {}: \
-                 upgrade this member",
-                A::VERSION
-            ));
-        }
-        decode::<A, Self>(Stored::Snapshot, snapshot, writer)?.restored(version, snapshot)
-    }
-
-    /// Decodes what [`Replica::encode`] has just returned, and fails unless it is the same state.
-    pub(crate) fn decode_again(snapshot: &[u8], summary: Summary) -> Result<Self, String> {
-        let mut rest = &snapshot[1 + size_of_val(&A::VERSION)..];
-        let version = rest.get_u32_le();
-        let replica = decode_strictly::<Self>(rest)?.restored(version, rest)?;
-        if summarize(&replica)? != summary {
-            return Err("it is decoded as another one".into());
-        }
-        Ok(replica)
-    }
-
-    fn restored(mut self, version: u32, encoded: &[u8]) -> Result<Self, String> {
-        self.version = version;
-        self.has_begun = self.steps > 0 || !encoded.ends_with(NOT_BEGUN);
-        self.sessions.after_restore();
-        catching(|| self.app.after_restore())
-            .map_err(|message| format!("`after_restore` has panicked ({message}): fix it"))?;
-        Ok(self)
-    }
-}
-
-fn foreign(what: &str) -> String {
-    format!(
-        "the {what} is not one of a typed state machine, or needs a newer version of Driftless: run \
-         the program that wrote it"
-    )
-}
-
-/// Why a state gets no snapshot, with the remedy.
-pub(crate) fn unstorable<A: App>(why: &str) -> String {
-    let name = std::any::type_name::<A>();
-    format!("the state `{name}` cannot be stored: {why}; fix its types or their serde attributes")
 }

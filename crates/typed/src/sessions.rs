@@ -3,6 +3,10 @@
 //! The cluster chooses the ID of a session. So a request that it cannot find is either new, or in a
 //! session that has ended, or below the floor of its session. Only the first kind is applied.
 
+mod rows;
+
+pub(crate) use rows::Counters;
+
 use crate::entry::{Origin, failed};
 use crate::error::CallError;
 use bytes::Bytes;
@@ -35,6 +39,8 @@ pub(crate) struct Sessions {
     /// clients open another one unnoticed, and those of request IDs that have begun to expire.
     #[serde(skip)]
     replaceable: BTreeSet<(u64, u64)>,
+    #[serde(skip)]
+    changes: rows::Changes,
 }
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -77,7 +83,9 @@ impl Sessions {
     fn end(&mut self, id: u64) {
         let Some(session) = self.open.remove(&id) else { return };
         self.replaceable.remove(&(session.used_us, id));
+        self.changes.session(id);
         for key in session.requests.values() {
+            self.changes.record(*key);
             self.reply_bytes -= self.records.remove(key).map_or(0, |record| record.2.len());
         }
     }
@@ -91,6 +99,7 @@ impl Sessions {
             let session = Session { timeout_us, used_us: now_us, floor, requests: [].into() };
             self.replaceable.extend(is_plain.then_some((now_us, id)));
             self.open.insert(id, session);
+            self.changes.session(id);
             self.expiries.insert((now_us.saturating_add(timeout_us), id));
         }
         is_new
@@ -107,11 +116,13 @@ impl Sessions {
             self.replaceable.remove(&(session.used_us, origin.session));
             self.replaceable.insert((now_us, origin.session));
         }
+        self.changes.session(origin.session);
         session.used_us = now_us;
         session.floor = session.floor.max(origin.done_below);
         while let Some(first) = session.requests.first_entry()
             && *first.key() < origin.done_below
         {
+            self.changes.record(*first.get());
             let record = self.records.remove(&first.remove());
             self.reply_bytes -= record.map_or(0, |record| record.2.len());
         }
@@ -132,10 +143,13 @@ impl Sessions {
         session.requests.insert(origin.sequence, self.recorded);
         self.reply_bytes += reply.len();
         self.records.insert(self.recorded, Record(origin.session, origin.sequence, reply));
+        self.changes.record(self.recorded);
         self.recorded += 1;
         if self.records.len() > RECORDS_MAX
-            && let Some((_, Record(id, sequence, reply))) = self.records.pop_first()
+            && let Some((key, Record(id, sequence, reply))) = self.records.pop_first()
         {
+            self.changes.session(id);
+            self.changes.record(key);
             let session = self.open.get_mut(&id).expect("records end with their session");
             self.replaceable.insert((session.used_us, id));
             session.requests.remove(&sequence);
@@ -147,6 +161,7 @@ impl Sessions {
         {
             self.reply_bytes -= std::mem::take(&mut record.2).len();
             self.replies_from = key + 1;
+            self.changes.record(*key);
         }
     }
 
@@ -179,6 +194,7 @@ mod tests {
         for seed in 0..200 {
             let mut random = fastrand::Rng::with_seed(seed);
             let (mut sessions, mut now_us) = (Sessions::default(), 0);
+            let mut stored = rows::tests::Table::of(&mut sessions);
             let mut applied: BTreeMap<(u64, u64), Bytes> = BTreeMap::new();
             let (mut used_us, mut replaced) = (Vec::<u64>::new(), BTreeSet::new());
             for step in 0..400_u64 {
@@ -237,6 +253,9 @@ mod tests {
                     }
                 };
                 seen.insert(case);
+                if random.u8(..) < 64 {
+                    stored.check(&mut sessions, random.bool());
+                }
                 if is_open {
                     used_us[index] = now_us;
                 }

@@ -1,6 +1,6 @@
 //! Decodes the commands and states that any version of the program has stored. No field is dropped in silence.
 
-use crate::app::App;
+use crate::backend_types::BackendTypes;
 use crate::encoding::{Undecodable, UnknownField, UnknownFields, decode_stored};
 use serde::de::DeserializeOwned;
 use std::cmp::Ordering;
@@ -12,21 +12,37 @@ pub(crate) enum Stored {
     Command,
     InitialState,
     Snapshot,
+    /// A timer in a database.
+    Timer,
 }
 
 /// Decodes what version `writer` has encoded, or says which program can.
-pub(crate) fn decode<A: App, T: DeserializeOwned>(
+pub(crate) fn decode<A: BackendTypes, T: DeserializeOwned>(
     what: Stored,
     bytes: &[u8],
     writer: u32,
 ) -> Result<T, String> {
-    let unknown_fields = match writer.cmp(&A::VERSION) {
-        Ordering::Less => UnknownFields::SkipOnly(A::DROPPED_FIELDS),
+    let unknown_fields = match writer.cmp(&A::RULES.version) {
+        Ordering::Less => UnknownFields::SkipOnly(A::RULES.dropped_fields),
         // The new fields of a state have no effect before the members agree on their version.
         Ordering::Greater if what != Stored::Command => UnknownFields::SkipNew,
         Ordering::Equal | Ordering::Greater => UnknownFields::Refuse,
     };
-    decode_stored(bytes, unknown_fields).map_err(|error| explain(what, &error, writer, A::VERSION))
+    decode_stored(bytes, unknown_fields)
+        .map_err(|error| explain(what, &error, writer, A::RULES.version))
+}
+
+pub(crate) fn foreign(what: &str) -> String {
+    format!(
+        "the {what} is not one of a typed state machine, or needs a newer version of Driftless: run \
+         the program that wrote it"
+    )
+}
+
+pub(crate) fn needs_newer_program(what: &str, needed: u32, own: u32) -> String {
+    format!(
+        "the {what} needs version {needed} of the program, and this is version {own}: upgrade this member"
+    )
 }
 
 #[cold]
@@ -67,6 +83,7 @@ impl fmt::Display for Stored {
             Self::Command => "command",
             Self::InitialState => "initial state",
             Self::Snapshot => "snapshot",
+            Self::Timer => "timer",
         })
     }
 }

@@ -1,13 +1,13 @@
 //! The state machine: the balances of accounts, in a redb database.
 //!
 //! A state machine with its own disk has one rule: the effects of a batch, its position and its
-//! sidecar are written in one transaction. No transaction has to be durable, not even before the log
-//! is compacted. After a power cut, `open` reports the position that has survived. The member applies
-//! the log from there, and first restores its snapshot if that is newer.
+//! sidecar are written in one transaction. A batch need not be durable: after a power cut, `open`
+//! reports the position that has survived, and the member applies the log from there. The member asks
+//! for a sync before it shortens its log, so it keeps no second copy of the data.
 
 use driftless::Bytes;
 use driftless::machine::{
-    AppliedPosition, Batch, Durable, Failure, RestoreError, Snapshot, StateMachine,
+    AppliedPosition, Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, SyncJob,
 };
 use redb::{Database, Durability, Range, ReadableTable, Table, TableDefinition};
 use std::error::Error;
@@ -129,6 +129,14 @@ impl StateMachine for Ledger {
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
         let rows = || Ok(self.database.begin_read()?.open_table(BALANCES)?.range::<&str>(..)?);
         Box::new(Rows(rows()))
+    }
+
+    /// In redb, a durable commit makes all earlier ones durable.
+    fn sync_job(&mut self) -> Option<SyncJob> {
+        let database = self.database.clone();
+        Some(Box::new(move || {
+            database.begin_write().map_err(io::Error::other)?.commit().map_err(io::Error::other)
+        }))
     }
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {

@@ -3,7 +3,7 @@
 //!
 //!     ledger 1 127.0.0.1:7001,127.0.0.1:7002,127.0.0.1:7003 ./ledger-1
 //!
-//! If `ledger.redb` is damaged, delete it: the member rebuilds it from its snapshot and its log.
+//! If `ledger.redb` is damaged, delete it: the member gets the data from the others.
 
 mod machine;
 

@@ -52,6 +52,12 @@ const LIBRARY: &[PackageRule] = &[
         ],
     },
     PackageRule {
+        name: "driftless-sqlite",
+        folder: "crates/sqlite",
+        what: "the interface for applications whose state is in SQLite",
+        imports: &["driftless-machine", "driftless-typed", "driftless", "driftless-sim"],
+    },
+    PackageRule {
         name: "driftless-host",
         folder: "crates/host",
         what: "the state that many groups in one process share; no I/O",

@@ -82,6 +82,9 @@ pub fn mark_for_restore(directory: &Path, file: &Path) -> Result<String, AdminEr
                 "an export after entry {}, for a single cluster and not for hosts",
                 export.last.index.0
             ),
+            Err(ExportFileError::NotAnExport) if export_file::is_plain_database(file)? => {
+                "an SQLite database, which the member checks when it starts".to_owned()
+            }
             Err(ExportFileError::NotAnExport) => {
                 BackupFile::verify(Box::new(BufReader::new(File::open(file)?)))?.describe()
             }

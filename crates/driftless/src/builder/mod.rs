@@ -20,6 +20,7 @@ use crate::net::security::Security;
 use crate::operations::inquiries::Respondent;
 use crate::operations::join as joining;
 use crate::running::{Running, on_new_thread, run};
+use crate::storage::disk::STATE;
 use crate::storage::log_thread::LogThread;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
@@ -455,7 +456,9 @@ impl<M: StateMachine> Builder<M> {
         let options = self.options.clone();
         let files = disk.path().to_owned();
         let stored = (identity, recovered, known_peers);
+        self.machine.use_directory(&files.join(STATE));
         let mut node = assembly.node(self.options, stored, &mut self.machine)?;
+        node.enable_checkpoints(&mut self.machine).map_err(StartError::Node)?;
         if is_joining {
             node.add_itself();
         }

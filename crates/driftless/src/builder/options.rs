@@ -4,7 +4,7 @@ use crate::builder::Builder;
 use crate::typed::options::ClientPort;
 use crate::typed::port::PortPlan;
 use driftless_node::NodeOptions;
-use driftless_typed::{App, Typed};
+use driftless_typed::{Backend, Typed};
 use std::time::Duration;
 
 /// The effect of one call of a setter.
@@ -146,7 +146,7 @@ impl<M> Builder<M> {
     }
 }
 
-impl<A: App> Builder<Typed<A>> {
+impl<A: Backend> Builder<Typed<A>> {
     /// Serves [`Client`](crate::Client)s in other processes, on an address or a [`ClientPort`].
     #[must_use]
     pub fn listen_for_clients(mut self, port: impl Into<ClientPort>) -> Self {

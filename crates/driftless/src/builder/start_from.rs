@@ -16,6 +16,8 @@ impl<M> Builder<M> {
     /// founders with different files refuse each other. The members and the cluster's name may differ
     /// from those of the exported cluster. Its agreed versions and its log positions continue.
     ///
+    /// For an application in SQLite, `file` may also be an existing database. It is only read.
+    ///
     /// The directory must not exist, or be empty. If it has a member's data, it is used as it is,
     /// and `file` is not read.
     ///
@@ -32,10 +34,10 @@ impl<M: StateMachine> Builder<M> {
     /// Creates the data directory from `file`.
     pub(crate) fn import(&self, file: &Path) -> Result<(), StartError> {
         let refused = |error| StartError::Export { file: file.to_owned(), error };
-        let (Export { last, agreed, state }, checksum) =
-            export_file::read(file).map_err(refused)?;
         let supported =
             Versions { protocol: Version::NEWEST, machine: self.machine.newest_version() };
+        let (Export { last, agreed, state }, checksum) =
+            self.read_state(file, supported).map_err(refused)?;
         if !supported.covers(agreed) {
             return Err(refused(ExportFileError::OlderProgram { supported, agreed }));
         }
@@ -44,5 +46,13 @@ impl<M: StateMachine> Builder<M> {
         restoring
             .complete_with(self.cluster_id, self.node_id, restored, &mut Exported(state))
             .map_err(StartError::Restore)
+    }
+
+    fn read_state(&self, file: &Path, own: Versions) -> Result<(Export, u64), ExportFileError> {
+        if !export_file::is_plain_database(file)? {
+            return export_file::read(file);
+        }
+        self.machine.check_database(file).map_err(ExportFileError::Database)?;
+        Ok(export_file::read_database(file, own)?)
     }
 }

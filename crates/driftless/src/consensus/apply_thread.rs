@@ -1,8 +1,9 @@
 //! The thread for batches that the state machine declines to apply on the consensus thread, because
-//! they could take long. The state machine moves to this thread and back.
+//! they could take long. Such a state machine is frozen there too. It moves to this thread and back.
 
 use crate::inbox::{Inbox, Message, PanicGuard};
-use driftless_node::Event;
+use driftless_node::machine::{Snapshot, StateMachine};
+use driftless_node::{Event, Freeze};
 use std::io;
 use std::sync::{Arc, mpsc};
 use tokio::sync::oneshot;
@@ -10,29 +11,42 @@ use tokio::sync::oneshot;
 /// Applies a batch, and returns the event with the replies.
 pub(crate) type ApplyWork<M> = Box<dyn FnOnce(&mut M) -> Event + Send>;
 
+enum Work<M> {
+    Apply(ApplyWork<M>),
+    Freeze(Freeze, mpsc::Sender<Box<dyn Snapshot>>),
+}
+
 /// The consensus thread's side of the thread. Dropping it ends the thread.
 pub(crate) struct ApplyThread<M> {
-    work: mpsc::Sender<(M, ApplyWork<M>)>,
+    work: mpsc::Sender<(M, Work<M>)>,
     returned: mpsc::Receiver<M>,
     ended: oneshot::Receiver<()>,
 }
 
-impl<M: Send + 'static> ApplyThread<M> {
+impl<M: StateMachine> ApplyThread<M> {
     /// Starts the thread.
     pub(crate) fn start(name: String, inbox: Arc<Inbox>) -> io::Result<Self> {
-        let (work, waiting) = mpsc::channel::<(M, ApplyWork<M>)>();
+        let (work, waiting) = mpsc::channel::<(M, Work<M>)>();
         let (back, returned) = mpsc::channel();
         let (end, ended) = oneshot::channel();
         std::thread::Builder::new().name(name).spawn(move || {
             let _end: oneshot::Sender<()> = end;
             let _guard = PanicGuard::new(inbox.clone(), Message::Panicked("the state machine"));
             for (mut machine, work) in waiting {
-                inbox.wait_for_budget();
-                let applied = work(&mut machine);
-                // Before the event, after which the consensus thread takes it. Fails if the
+                let message = match work {
+                    Work::Apply(apply) => {
+                        inbox.wait_for_budget();
+                        Message::Event(Box::new(apply(&mut machine)))
+                    }
+                    Work::Freeze(freeze, frozen) => {
+                        let _ = freeze.of(&mut machine).map(|it| frozen.send(it));
+                        Message::Frozen
+                    }
+                };
+                // Before the message, after which the consensus thread takes it. Fails if the
                 // consensus thread has ended.
                 let _ = back.send(machine);
-                inbox.push_events(std::iter::once(applied));
+                inbox.push(message);
             }
         })?;
         Ok(Self { work, returned, ended })
@@ -41,10 +55,17 @@ impl<M: Send + 'static> ApplyThread<M> {
     /// Submits a batch.
     pub(crate) fn submit(&self, machine: M, work: ApplyWork<M>) {
         // Fails only if the thread panicked, which the consensus thread learns from the inbox.
-        let _ = self.work.send((machine, work));
+        let _ = self.work.send((machine, Work::Apply(work)));
     }
 
-    /// The state machine, after an [`Event::Applied`].
+    /// Freezes the state machine on this thread. The first read of the result waits for that.
+    pub(crate) fn freeze(&self, machine: M, freeze: Freeze) -> Box<dyn Snapshot> {
+        let (sender, arriving) = mpsc::channel();
+        let _ = self.work.send((machine, Work::Freeze(freeze, sender)));
+        Box::new(Promised { arriving, frozen: None })
+    }
+
+    /// The state machine, after an [`Event::Applied`] or a [`Message::Frozen`].
     pub(crate) fn take_machine(&self) -> Option<M> {
         self.returned.try_recv().ok()
     }
@@ -53,5 +74,19 @@ impl<M: Send + 'static> ApplyThread<M> {
     pub(crate) async fn finish(self) {
         drop(self.work);
         let _ = self.ended.await;
+    }
+}
+
+/// A state that the apply thread is freezing.
+struct Promised {
+    arriving: mpsc::Receiver<Box<dyn Snapshot>>,
+    frozen: Option<Box<dyn Snapshot>>,
+}
+
+impl Snapshot for Promised {
+    fn read_chunk(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        self.frozen = self.frozen.take().or_else(|| self.arriving.recv().ok());
+        let missing = || io::Error::other("the state machine has not frozen its state");
+        self.frozen.as_mut().ok_or_else(missing)?.read_chunk(bytes_max, out)
     }
 }

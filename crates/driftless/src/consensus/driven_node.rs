@@ -3,11 +3,11 @@
 use crate::aborting;
 use crate::consensus::apply_thread::ApplyWork;
 use crate::consensus::leadership::Follower;
-use driftless_node::machine::StateMachine;
+use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
-    Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Election, Event, FullDisks,
-    Lineage, Members, Node, Readmission, Status, VersionStatus, Waits, apply_detached,
+    Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Election, Event, Freeze,
+    FullDisks, Lineage, Members, Node, Readmission, Status, VersionStatus, Waits, apply_detached,
     try_apply_inline,
 };
 use std::collections::BTreeMap;
@@ -67,6 +67,10 @@ pub(crate) trait DrivenNode: Send + 'static {
     fn demand_snapshot(&mut self, _: &mut Vec<Action>) -> Index {
         Index(0)
     }
+    /// Writes the state to a new file soon. Returns the entry that it covers at least.
+    fn demand_file(&mut self, _: &mut Vec<Action>) -> Index {
+        Index(0)
+    }
     /// Whether new reads would only wait for the confirmation of earlier reads.
     fn is_confirming_reads(&self) -> bool;
     /// The results of comparing the members' states.
@@ -74,10 +78,10 @@ pub(crate) trait DrivenNode: Send + 'static {
         None
     }
     /// Freezes the state machine, if a comparison needs that now.
-    fn freeze_for_comparison<M: StateMachine>(
+    fn freeze_for_comparison(
         &mut self,
         _: Moment,
-        _: &mut M,
+        _: impl FnOnce(Freeze) -> Option<Box<dyn Snapshot>>,
         _: &mut Vec<Action>,
     ) -> Option<ComparisonJob> {
         None
@@ -171,6 +175,10 @@ impl DrivenNode for Node {
         Node::demand_snapshot(self, actions)
     }
 
+    fn demand_file(&mut self, actions: &mut Vec<Action>) -> Index {
+        Node::demand_file(self, actions)
+    }
+
     fn is_confirming_reads(&self) -> bool {
         Node::is_confirming_reads(self)
     }
@@ -179,13 +187,13 @@ impl DrivenNode for Node {
         Some(Node::comparison(self))
     }
 
-    fn freeze_for_comparison<M: StateMachine>(
+    fn freeze_for_comparison(
         &mut self,
         moment: Moment,
-        machine: &mut M,
+        freeze: impl FnOnce(Freeze) -> Option<Box<dyn Snapshot>>,
         actions: &mut Vec<Action>,
     ) -> Option<ComparisonJob> {
-        Node::freeze_for_comparison(self, moment, machine, actions)
+        Node::freeze_for_comparison(self, moment, freeze, actions)
     }
 
     fn comparison_done(

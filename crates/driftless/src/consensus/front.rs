@@ -21,6 +21,8 @@ pub(crate) struct Front {
     pub(crate) counters: Arc<Counters>,
     pub(crate) publishers: StatusPublishers,
     pub(crate) snapshot_demands: SnapshotDemands,
+    /// The exports that wait for a new file.
+    pub(crate) file_demands: SnapshotDemands,
     /// The group, if the node is one of many.
     pub(crate) group: Option<GroupId>,
     /// The waiting clients, by token.
@@ -39,6 +41,7 @@ impl Front {
             counters,
             publishers,
             snapshot_demands: SnapshotDemands::default(),
+            file_demands: SnapshotDemands::default(),
             group: None,
             clients: Slab::new(),
             application: Application::new(inbox),
@@ -105,8 +108,14 @@ impl Front {
     }
 
     pub(crate) fn snapshot_done(&mut self, done: &SnapshotDone) {
-        if let SnapshotDone::Saved { result: Err(why) } = done {
-            self.snapshot_demands.fail(why);
+        match done {
+            SnapshotDone::Saved { result: Ok(meta) } => self.file_demands.answer(Some(meta.last)),
+            SnapshotDone::Saved { result: Err(why) }
+            | SnapshotDone::Synced { result: Err(why) } => {
+                self.snapshot_demands.fail(why);
+                self.file_demands.fail(why);
+            }
+            _ => {}
         }
         self.counters.snapshot_done(done);
     }

@@ -31,10 +31,11 @@ use crate::links::Dialler;
 use crate::metrics::{Counters, add};
 use crate::storage::log_worker::LogWorker;
 use crate::storage::snapshot_thread::{SnapshotThread, SnapshotWork};
-use driftless_node::machine::StateMachine;
+use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Moment, Time};
 use driftless_node::{
-    Action, ApplyJob, Event, LinkId, LogDone, LogJob, Report, SnapshotDone, SnapshotJob, StopReason,
+    Action, ApplyJob, Event, Freeze, LinkId, LogDone, LogJob, Report, SnapshotDone, SnapshotJob,
+    StopReason,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -54,10 +55,7 @@ const PRESENT: &str = "the node does not use the state machine before its last j
 /// The state of a consensus thread.
 pub(crate) struct Consensus<N, M> {
     node: N,
-    /// `None` while it loads a snapshot or applies a long batch on another thread.
-    machine: Option<M>,
-    /// Started for the first long batch.
-    apply_thread: Option<ApplyThread<M>>,
+    machine: MachinePlace<M>,
     inbox: Arc<Inbox>,
     log: LogWorker,
     snapshots: SnapshotThread<M>,
@@ -85,6 +83,33 @@ pub(crate) struct Consensus<N, M> {
     log_done: Vec<LogDone>,
 }
 
+/// The thread that has the state machine.
+struct MachinePlace<M> {
+    /// `None` while it works on another thread.
+    here: Option<M>,
+    /// Started for the first long batch.
+    apply_thread: Option<ApplyThread<M>>,
+    /// Whether it is being frozen on that thread. The node does not know that, so its jobs must wait.
+    is_freezing: bool,
+}
+
+impl<M: StateMachine> MachinePlace<M> {
+    /// A state machine that has long batches may also take long to freeze.
+    fn freeze(&mut self, freeze: Freeze) -> Option<Box<dyn Snapshot>> {
+        let Some(thread) = &self.apply_thread else {
+            return freeze.of(self.here.as_mut().expect(PRESENT));
+        };
+        self.is_freezing = true;
+        Some(thread.freeze(self.here.take().expect(PRESENT), freeze))
+    }
+
+    /// The apply thread has done its work.
+    fn take_back(&mut self) {
+        self.here = self.apply_thread.as_ref().and_then(ApplyThread::take_machine);
+        self.is_freezing = false;
+    }
+}
+
 /// The result of the consensus thread's task.
 pub(crate) type Ended = Result<(), StopReason>;
 
@@ -110,8 +135,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     ) -> Self {
         Self {
             node,
-            machine: Some(machine),
-            apply_thread: None,
+            machine: MachinePlace { here: Some(machine), apply_thread: None, is_freezing: false },
             front: Front::new(inbox.clone(), counters.clone(), publishers),
             inbox,
             log: log.into(),
@@ -143,7 +167,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     /// Runs the node until it is stopped or stops by itself.
     pub(crate) async fn run(mut self) -> Ended {
         let closing = CloseInbox(self.inbox.clone());
-        self.node.observe_machine(self.machine.as_ref().expect(PRESENT), &mut self.actions);
+        self.node.observe_machine(self.machine.here.as_ref().expect(PRESENT), &mut self.actions);
         // A new node may already have actions, such as loading its snapshot.
         let mut turn = self.finish_turn();
         let ended = loop {
@@ -171,7 +195,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
             link.close();
         }
 
-        let Self { log, snapshots, apply_thread, .. } = self;
+        let Self { log, snapshots, machine: MachinePlace { apply_thread, .. }, .. } = self;
         let threads_end = async {
             if let Some(thread) = apply_thread {
                 thread.finish().await;
@@ -189,7 +213,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     }
 
     async fn wait_for_work(&mut self) {
-        if !self.deferred.is_empty() || !self.log_done.is_empty() {
+        if !self.deferred.is_empty() && !self.machine.is_freezing || !self.log_done.is_empty() {
             return;
         }
         let deadline = self.node.deadline();
@@ -259,13 +283,10 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         match message {
             Message::Event(event) => {
                 match &*event {
-                    Event::Applied { .. } => {
-                        self.machine =
-                            self.apply_thread.as_ref().and_then(ApplyThread::take_machine);
-                    }
+                    Event::Applied { .. } => self.machine.take_back(),
                     Event::Snapshot(done) => {
                         if matches!(done, SnapshotDone::Loaded { .. }) {
-                            self.machine = self.snapshots.take_machine();
+                            self.machine.here = self.snapshots.take_machine();
                         }
                         self.front.snapshot_done(done);
                     }
@@ -284,6 +305,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
                     &mut self.actions,
                 );
             }
+            Message::Frozen => self.machine.take_back(),
             Message::Panicked(thread) => panic!("{thread} panicked: this node must stop"),
         }
         false
@@ -305,6 +327,10 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
             ApplicationMessage::Snapshot(reply) => {
                 let least = self.node.demand_snapshot(&mut self.actions);
                 self.front.snapshot_demands.add(least, reply);
+            }
+            ApplicationMessage::NewFile(reply) => {
+                let least = self.node.demand_file(&mut self.actions);
+                self.front.file_demands.add(least, reply);
             }
             ApplicationMessage::OpenSnapshot(reply) => {
                 self.snapshots.submit(SnapshotWork::Open(reply));
@@ -338,7 +364,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     fn handle_event(&mut self, now: Time, event: Event) {
         let moment = self.moment(now);
         if matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. }))
-            && let Some(machine) = &self.machine
+            && let Some(machine) = &self.machine.here
         {
             self.node.observe_machine(machine, &mut self.actions);
         }
@@ -363,6 +389,9 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
             }
 
             if self.log_done.is_empty() {
+                if self.machine.is_freezing {
+                    break None;
+                }
                 let Some(action) = self.deferred.pop_front() else { break None };
                 self.run_deferred(action);
             }
@@ -383,8 +412,10 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
 
         let moment = self.moment(now);
         self.node.flush(moment, &mut self.actions);
-        if let Some(machine) = &mut self.machine
-            && let Some(job) = self.node.freeze_for_comparison(moment, machine, &mut self.actions)
+        let machine = &mut self.machine;
+        if machine.here.is_some()
+            && let Some(job) =
+                self.node.freeze_for_comparison(moment, |it| machine.freeze(it), &mut self.actions)
         {
             self.snapshots.submit(SnapshotWork::Compare(job));
         }
@@ -461,11 +492,18 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
             Action::Snapshot(job) => self.snapshots.submit(match job {
                 SnapshotJob::Save { meta, sidecar, maker } => {
                     add(&self.counters.snapshots_begun, 1);
-                    let frozen = self.machine.as_mut().expect(PRESENT).snapshot();
+                    let frozen = self.machine.freeze(Freeze::Snapshot);
+                    let frozen = frozen.expect("every state machine has snapshots");
                     SnapshotWork::Save { meta, sidecar, maker, frozen }
                 }
+                SnapshotJob::Sync { meta } => {
+                    add(&self.counters.snapshots_begun, 1);
+                    let job = self.machine.here.as_mut().expect(PRESENT).sync_job();
+                    let job = job.expect("a state machine offers this job always or never");
+                    SnapshotWork::Sync { meta, job }
+                }
                 SnapshotJob::Load { meta } => {
-                    SnapshotWork::Load { meta, machine: self.machine.take().expect(PRESENT) }
+                    SnapshotWork::Load { meta, machine: self.machine.here.take().expect(PRESENT) }
                 }
                 job => SnapshotWork::Files(job),
             }),
@@ -476,7 +514,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     /// Applies commands now, or on another thread if they could take long.
     fn apply(&mut self, job: ApplyJob) {
         add(&self.counters.applied, job.commands.len() as u64);
-        let machine = self.machine.as_mut().expect(PRESENT);
+        let machine = self.machine.here.as_mut().expect(PRESENT);
         let began = self.clock.now();
         if let Some(applied) = self.node.try_apply(machine, &job) {
             let now = self.clock.now();
@@ -485,14 +523,14 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         }
         add(&self.counters.long_batches, 1);
         let work = self.node.detach(job);
-        if self.apply_thread.is_none() {
+        if self.machine.apply_thread.is_none() {
             let name = format!("apply-{}", self.node.status().node_id);
             let started = ApplyThread::start(name, self.inbox.clone());
             let warn = |error| log::warn!("cannot start a thread for long batches: {error}");
-            self.apply_thread = started.map_err(warn).ok();
+            self.machine.apply_thread = started.map_err(warn).ok();
         }
-        if let Some(thread) = &self.apply_thread {
-            thread.submit(self.machine.take().expect(PRESENT), work);
+        if let Some(thread) = &self.machine.apply_thread {
+            thread.submit(self.machine.here.take().expect(PRESENT), work);
         } else {
             let applied = work(machine);
             self.handle_event(self.clock.now(), applied);

@@ -33,6 +33,8 @@ pub(crate) enum ApplicationMessage {
     },
     /// Take a snapshot.
     Snapshot(SnapshotReply),
+    /// Write the state to a new file, even if a snapshot or a checkpoint covers it.
+    NewFile(SnapshotReply),
     /// Open the newest snapshot for an export.
     OpenSnapshot(OpenReply),
     /// Stop the member.

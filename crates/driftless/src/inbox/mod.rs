@@ -46,6 +46,8 @@ pub(crate) enum Message {
         done: Box<ComparisonDone>,
         busy: Duration,
     },
+    /// The apply thread has frozen the state machine, and returned it.
+    Frozen,
     /// A thread of this node panicked, so the node must stop.
     Panicked(&'static str),
 }

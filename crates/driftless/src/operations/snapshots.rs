@@ -3,6 +3,7 @@
 //! An export is a copy of a snapshot file. So a state machine never has two snapshots in progress,
 //! and a slow destination delays nothing else.
 
+use crate::consensus::snapshot_demands::SnapshotReply;
 use crate::handle::Handle;
 use crate::inbox::ApplicationMessage;
 use crate::operations::choice::despite_difference;
@@ -37,7 +38,8 @@ pub enum SnapshotError {
 
 impl<M: StateMachine> Handle<M> {
     /// Takes a snapshot of all entries that this member has applied, unless such a snapshot exists.
-    /// Returns its last entry once it is durable. Commands are applied meanwhile.
+    /// Returns its last entry once it is durable. Commands are applied meanwhile. A state machine
+    /// that [syncs its own disk](StateMachine::sync_job) is synced instead.
     ///
     /// The [timeout](Self::with_timeout) does not limit the time for writing. Dropping the future
     /// does not cancel the snapshot.
@@ -53,9 +55,7 @@ impl<M: StateMachine> Handle<M> {
             // A snapshot needs a last entry.
             self.read_barrier(self.deadline()).await?;
         }
-        let (reply, saved) = oneshot::channel();
-        self.shared.inbox.send(ApplicationMessage::Snapshot(reply));
-        saved.await.map_err(|_| RequestError::Stopped)?.map_err(SnapshotError::Save)
+        self.await_saved(ApplicationMessage::Snapshot).await
     }
 
     /// Writes the state to `file`, from which a new cluster can
@@ -82,7 +82,25 @@ impl<M: StateMachine> Handle<M> {
 
     /// Takes a snapshot, and opens its file.
     pub(crate) async fn open_new_snapshot(&self) -> Result<io::Result<Export>, SnapshotError> {
-        self.snapshot().await?;
+        let least = self.snapshot().await?;
+        match self.open_newest_file().await? {
+            Ok(export) if export.last >= least => return Ok(Ok(export)),
+            // The file is damaged, or the member has taken a checkpoint instead.
+            Ok(_) | Err(_) => self.await_saved(ApplicationMessage::NewFile).await?,
+        };
+        self.open_newest_file().await
+    }
+
+    async fn await_saved(
+        &self,
+        message: fn(SnapshotReply) -> ApplicationMessage,
+    ) -> Result<Position, SnapshotError> {
+        let (reply, saved) = oneshot::channel();
+        self.shared.inbox.send(message(reply));
+        saved.await.map_err(|_| RequestError::Stopped)?.map_err(SnapshotError::Save)
+    }
+
+    async fn open_newest_file(&self) -> Result<io::Result<Export>, SnapshotError> {
         let (reply, opened) = oneshot::channel();
         self.shared.inbox.send(ApplicationMessage::OpenSnapshot(reply));
         Ok(opened.await.map_err(|_| RequestError::Stopped)?)

@@ -23,6 +23,8 @@ pub(crate) const RESTORING: &str = "restoring";
 /// Written by the log. A copy of a directory may lack the lock file, but has this file.
 const IDENTITY: &str = "identity";
 pub(crate) const SNAPSHOTS: &str = "snapshots";
+/// The folder that a state machine may use.
+pub(crate) const STATE: &str = "state";
 
 /// A data directory. It is locked as long as a clone of this value exists.
 #[derive(Clone, Debug)]

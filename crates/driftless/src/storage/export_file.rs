@@ -11,6 +11,9 @@
 //! | 54 | | the state: the snapshot of the state machine |
 //! | | 4 | CRC32C of the state |
 //!
+//! If the state is an SQLite database, the file begins with it and its checksum, and the header comes last. SQLite
+//! ignores bytes after its last page, so it opens such a file.
+//!
 //! Members, their addresses and their own sessions belong to the old cluster, and are not exported.
 
 use super::whole_file;
@@ -27,6 +30,9 @@ use tokio::sync::oneshot;
 
 const MAGIC: &[u8; 16] = b"driftless export";
 const FORMAT: u32 = 1;
+const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
+/// The length of an SQLite database is a multiple of this, and that of its export is not.
+const SQLITE_PAGE_BYTES_MIN: u64 = 512;
 const HEADER_BYTES: usize = 54;
 const CHECKSUM_BYTES: usize = 4;
 const BUFFER_BYTES: usize = 256 << 10;
@@ -41,6 +47,9 @@ pub enum ExportFileError {
     /// The file is of another kind.
     #[error("it is not an export: use a file from `Handle::export`")]
     NotAnExport,
+    /// The file is an SQLite database, from which this state machine cannot start.
+    #[error("it is an SQLite database, but {0}")]
+    Database(String),
     /// A newer version of this library wrote the file.
     #[error("it has format {0}, and this program reads format {FORMAT}: use a newer program")]
     NewerFormat(u32),
@@ -91,9 +100,14 @@ pub(crate) fn write(path: &Path, export: Export) -> io::Result<Position> {
     Ok(last)
 }
 
-fn write_to(mut file: &File, Export { last, agreed, state }: Export) -> io::Result<()> {
-    file.write_all(&[0; HEADER_BYTES])?;
-    let mut state = Crc32cReader::new(state);
+fn write_to(mut file: &File, Export { last, agreed, mut state }: Export) -> io::Result<()> {
+    let mut start = Vec::new();
+    state.by_ref().take(SQLITE_MAGIC.len() as u64).read_to_end(&mut start)?;
+    let is_database = start == SQLITE_MAGIC;
+    if !is_database {
+        file.write_all(&[0; HEADER_BYTES])?;
+    }
+    let mut state = Crc32cReader::new(Read::chain(start.as_slice(), state));
     let length = whole_file::copy(&mut state, file)?;
     file.write_all(&state.crc32c().to_le_bytes())?;
 
@@ -105,17 +119,70 @@ fn write_to(mut file: &File, Export { last, agreed, state }: Export) -> io::Resu
     header.put_u32_le(agreed.machine);
     header.put_u64_le(length);
     header.put_u32_le(crc32c(&header));
-    file.write_all_at(&header, 0)
+    if is_database { file.write_all(&header) } else { file.write_all_at(&header, 0) }
+}
+
+fn begins_as_database(file: &File) -> io::Result<bool> {
+    let mut start = Vec::new();
+    file.take(SQLITE_MAGIC.len() as u64).read_to_end(&mut start)?;
+    Ok(start == SQLITE_MAGIC)
+}
+
+/// Whether the file is an SQLite database, and not the export of one.
+pub(crate) fn is_plain_database(path: &Path) -> io::Result<bool> {
+    let file = File::open(path)?;
+    Ok(begins_as_database(&file)? && file.metadata()?.len().is_multiple_of(SQLITE_PAGE_BYTES_MIN))
+}
+
+/// Reads a plain database like [`read`], as the state of a cluster that has agreed on `agreed`.
+pub(crate) fn read_database(path: &Path, agreed: Versions) -> io::Result<(Export, u64)> {
+    let file = File::open(path)?;
+    let (length, checksum) = length_and_checksum(&file)?;
+    (&file).rewind()?;
+    let state = Box::new(Unchanged { content: Crc32cReader::new(file.take(length)), checksum });
+    let identity = u64::from(agreed.machine) << 32 | u64::from(checksum);
+    Ok((Export { last: Position::ZERO, agreed, state }, identity))
+}
+
+/// A file that another program may be writing. The last read fails unless it still has its checksum.
+struct Unchanged<R: Read> {
+    content: Crc32cReader<R>,
+    checksum: u32,
+}
+
+impl<R: Read> Read for Unchanged<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.content.read(buffer)? {
+            0 if !buffer.is_empty() && self.content.crc32c() != self.checksum => Err(
+                io::Error::other("the database is being changed: stop the program that uses it"),
+            ),
+            bytes => Ok(bytes),
+        }
+    }
+}
+
+fn length_and_checksum(content: impl Read) -> io::Result<(u64, u32)> {
+    let mut content = Crc32cReader::new(BufReader::with_capacity(BUFFER_BYTES, content));
+    Ok((io::copy(&mut content, &mut io::sink())?, content.crc32c()))
 }
 
 /// Verifies the whole file. Returns its content, and a checksum that identifies it.
 pub(crate) fn read(path: &Path) -> Result<(Export, u64), ExportFileError> {
     let mut file = File::open(path)?;
     let bytes = file.metadata()?.len();
+    let is_database = begins_as_database(&file)? && !is_plain_database(path)?;
+    let (header_at, state_at) = if is_database {
+        (bytes.saturating_sub(HEADER_BYTES as u64), 0)
+    } else {
+        (0, HEADER_BYTES as u64)
+    };
+
     let mut header = Vec::new();
+    file.seek(SeekFrom::Start(header_at))?;
     (&file).take(HEADER_BYTES as u64).read_to_end(&mut header)?;
     if !header.iter().zip(MAGIC).all(|(found, expected)| found == expected) {
-        return Err(ExportFileError::NotAnExport);
+        let truncated = is_database.then_some(ExportFileError::Truncated { bytes });
+        return Err(truncated.unwrap_or(ExportFileError::NotAnExport));
     }
     if header.len() < HEADER_BYTES {
         return Err(ExportFileError::Truncated { bytes });
@@ -138,15 +205,14 @@ pub(crate) fn read(path: &Path) -> Result<(Export, u64), ExportFileError> {
     if bytes > expected {
         return Err(ExportFileError::Damaged("other bytes follow its end"));
     }
-    let mut state = Crc32cReader::new(BufReader::with_capacity(BUFFER_BYTES, (&file).take(length)));
-    io::copy(&mut state, &mut io::sink())?;
-    let state_checksum = state.crc32c();
+    file.seek(SeekFrom::Start(state_at))?;
+    let (_, state_checksum) = length_and_checksum((&file).take(length))?;
     let mut stored = [0; CHECKSUM_BYTES];
     file.read_exact(&mut stored)?;
     if stored != state_checksum.to_le_bytes() {
         return Err(ExportFileError::Damaged("the checksum of its state does not match"));
     }
-    file.seek(SeekFrom::Start(HEADER_BYTES as u64))?;
+    file.seek(SeekFrom::Start(state_at))?;
     let checksum = u64::from(header_checksum) << 32 | u64::from(state_checksum);
     Ok((Export { last, agreed, state: Box::new(file.take(length)) }, checksum))
 }

@@ -233,6 +233,7 @@ where
             SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
                 (Some(port.save(&meta, &sidecar, maker, frozen.as_mut())), None)
             }
+            SnapshotWork::Sync { meta, job } => (Some(port.sync(meta, job)), None),
             SnapshotWork::Load { meta, mut machine } => {
                 (Some(port.load(&meta, &mut machine)), Some(machine))
             }
@@ -273,7 +274,11 @@ fn files<D: Disk + Clone>(port: &mut SnapshotPort<D>, job: SnapshotJob) -> Optio
             }
             None
         }
-        SnapshotJob::Save { .. } | SnapshotJob::Load { .. } => {
+        SnapshotJob::EndTransfers => {
+            port.end_transfers();
+            None
+        }
+        SnapshotJob::Save { .. } | SnapshotJob::Sync { .. } | SnapshotJob::Load { .. } => {
             unreachable!("these jobs are submitted together with the state machine")
         }
     }

@@ -10,7 +10,7 @@ use crate::inbox::{Inbox, Message, PanicGuard};
 use crate::storage::export_file::OpenReply;
 use bytes::Bytes;
 use driftless_node::log::SnapshotMeta;
-use driftless_node::machine::Snapshot;
+use driftless_node::machine::{Snapshot, SyncJob};
 use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotJob};
 use parking_lot::Mutex;
 use std::io;
@@ -23,6 +23,8 @@ use tokio::sync::oneshot;
 pub(crate) enum SnapshotWork<M> {
     /// Write this frozen state.
     Save { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
+    /// Make the state machine durable up to this checkpoint.
+    Sync { meta: SnapshotMeta, job: SyncJob },
     /// Load a snapshot into the state machine.
     Load { meta: SnapshotMeta, machine: M },
     /// Work for a comparison of the members' states.

@@ -5,12 +5,12 @@ use crate::aborting::{Afterwards, refusing_panics};
 use crate::handle::Handle;
 use bytes::Bytes;
 use driftless_typed::{
-    AGREEMENT_WAIT, Admitted, App, CallError, Typed, admit_own, command_error, explain, read_error,
-    reply_in, value_in,
+    AGREEMENT_WAIT, Admitted, Backend, CallError, Typed, admit_own, command_error, explain,
+    read_error, reply_in, value_in,
 };
 use tokio::time::{Instant, timeout_at};
 
-impl<A: App> Handle<Typed<A>> {
+impl<A: Backend> Handle<Typed<A>> {
     /// Applies `command` once on every member, and returns its reply.
     ///
     /// The member retries by itself until the [timeout](Self::with_timeout). After an error, check
@@ -27,8 +27,9 @@ impl<A: App> Handle<Typed<A>> {
         reply_in(&value_in(&applied.reply)?)
     }
 
-    /// Reads a state that contains every command that was acknowledged before this call. Commands wait
-    /// while `read` runs. `self.reader().read(…)` does not ask the leader, and may be outdated.
+    /// Reads a state that contains every command that was acknowledged before this call. If the state is
+    /// a struct, commands wait while `read` runs.
+    /// `self.reader().read(…)` does not ask the leader, and may be outdated.
     pub async fn read<T>(&self, read: impl FnOnce(&A) -> T) -> Result<T, CallError> {
         let barrier = self.read_barrier(self.deadline()).await;
         barrier.map_err(|error| explain(self.reader(), read_error(error)))?;

@@ -8,8 +8,8 @@ use crate::net::address;
 use crate::net::security::Security;
 use bytes::Bytes;
 use driftless_typed::{
-    App, CallError, Caller, Events, Queries, RequestId, Wish, decode_tolerantly, encode_request,
-    reply_in,
+    Backend, BackendEvents, BackendQueries, CallError, Caller, RequestId, Wish, decode_tolerantly,
+    encode_request, reply_in,
 };
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -28,7 +28,7 @@ use std::time::Duration;
 /// # Examples
 ///
 /// A member and its client, which usually runs in another process. `Counter` is the example of
-/// [`App`], with a [query](Queries) for its value.
+/// [`App`](crate::App), with a [query](crate::Queries) for its value.
 ///
 /// ```
 /// # #[derive(Default, serde::Serialize, serde::Deserialize)]
@@ -75,7 +75,7 @@ pub struct Client<A> {
     app: PhantomData<fn() -> A>,
 }
 
-impl<A: App> Client<A> {
+impl<A: Backend> Client<A> {
     /// Connects to the cluster with this name. `addresses` has the client address of a member, or
     /// several separated by commas. Waits up to ten seconds for a member to answer.
     pub async fn connect(
@@ -157,7 +157,7 @@ impl<A: App> Client<A> {
     /// Answers `query` from a state that contains every command that was acknowledged before this call.
     pub async fn query(&self, query: A::Query) -> Result<A::Answer, CallError>
     where
-        A: Queries,
+        A: BackendQueries,
     {
         let query = Wish::Query(encoded(&query)?);
         decode_tolerantly(&self.task.fulfil(query, self.timeout).await?).map_err(|why| {
@@ -169,7 +169,7 @@ impl<A: App> Client<A> {
     /// After a failover, the subscription continues at another member.
     pub async fn subscribe(&self, topic: impl AsRef<[u8]>) -> Result<Subscription<A>, CallError>
     where
-        A: Events,
+        A: BackendEvents,
     {
         let topic = Bytes::copy_from_slice(topic.as_ref());
         Subscription::through(self.task.clone(), topic, self.timeout).await

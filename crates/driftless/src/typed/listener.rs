@@ -10,7 +10,7 @@ use crate::net::address;
 use crate::net::failure_log::FailureLog;
 use crate::net::listen::{Accepted, PeerListener};
 use crate::net::security::Security;
-use driftless_typed::{App, Typed};
+use driftless_typed::{Backend, Typed};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub(crate) struct OpenPort {
 }
 
 /// Serves the port until the future is dropped.
-pub(crate) async fn serve<A: App>(handle: Handle<Typed<A>>, port: OpenPort) {
+pub(crate) async fn serve<A: Backend>(handle: Handle<Typed<A>>, port: OpenPort) {
     let (own, bound) = (port.options.clone(), port.listener.local_addr());
     let limits = own.limits(port.cluster, port.command_bytes_max);
     let service = Service::new(handle, limits, move |peer| advertised(&own, bound, peer), None);

@@ -7,14 +7,14 @@ use super::service::Service;
 use crate::cluster_id::ClusterId;
 use crate::local::{LocalCluster, LocalPort};
 use driftless_node::raft::NodeId;
-use driftless_typed::{App, CallError, Typed, explain, unavailable};
+use driftless_typed::{Backend, CallError, Typed, explain, unavailable};
 use std::io;
 use tokio::runtime;
 
 const CLUSTER: ClusterId = ClusterId(0);
 const PIPE_BYTES: usize = 256 << 10;
 
-impl<A: App> LocalCluster<Typed<A>> {
+impl<A: Backend> LocalCluster<Typed<A>> {
     /// A client of this cluster, which needs no sockets. Like any [`Client`], it fails over when its
     /// member stops. It reaches every member that runs, also one whose links are [cut](Self::cut).
     pub async fn client(&self) -> Result<Client<A>, CallError> {
@@ -34,7 +34,7 @@ impl<A: App> LocalCluster<Typed<A>> {
     }
 }
 
-fn connect<A: App>(
+fn connect<A: Backend>(
     id: NodeId,
     port: &mut LocalPort<Typed<A>>,
     runtime: &runtime::Handle,

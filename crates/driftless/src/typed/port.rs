@@ -14,7 +14,7 @@ use crate::net::security::Security;
 use crate::system::open_files_max;
 use driftless_node::NodeOptions;
 use driftless_node::machine::StateMachine;
-use driftless_typed::{App, Typed};
+use driftless_typed::{Backend, Typed};
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -52,13 +52,13 @@ pub(crate) struct PortThread {
     ended: oneshot::Receiver<()>,
 }
 
-impl<A: App> PortPlan<Typed<A>> {
+impl<A: Backend> PortPlan<Typed<A>> {
     pub(crate) fn new(options: ClientPort) -> Self {
         Self { options, server: Box::new(TypedServer) }
     }
 }
 
-impl<A: App> PortServer<Typed<A>> for TypedServer {
+impl<A: Backend> PortServer<Typed<A>> for TypedServer {
     fn serve(
         &self,
         handle: Handle<Typed<A>>,

@@ -9,7 +9,7 @@ use driftless_node::codec::Versions;
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{Lineage, Members};
 use driftless_typed::{
-    Admitted, App, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
+    Admitted, Backend, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
     TICK_INTERVAL, Ticket, Typed, admit, answer_query, client_address_of, cursor_of, is_answering,
     unavailable,
 };
@@ -43,7 +43,7 @@ pub(crate) trait HostResources: Send + Sync {
 }
 
 /// The state that the tasks of one port share.
-pub(crate) struct Service<A: App> {
+pub(crate) struct Service<A: Backend> {
     handle: Handle<Typed<A>>,
     address: ClientAddressOf,
     /// The host, if the member is one of many.
@@ -67,7 +67,7 @@ struct Wakers {
 }
 
 /// The member, as its port sees it during one call.
-struct Member<'a, A: App> {
+struct Member<'a, A: Backend> {
     service: &'a Arc<Service<A>>,
     requests: Vec<(Ticket, Operation)>,
     has_queries: bool,
@@ -83,7 +83,7 @@ impl Wake for HasEvents {
     }
 }
 
-impl<A: App> Service<A> {
+impl<A: Backend> Service<A> {
     pub(crate) fn new(
         handle: Handle<Typed<A>>,
         limits: Limits,
@@ -260,16 +260,16 @@ impl<A: App> Service<A> {
 }
 
 /// Closes a connection, also when its task is dropped.
-struct Open<'a, A: App>(&'a Service<A>, u64);
+struct Open<'a, A: Backend>(&'a Service<A>, u64);
 
-impl<A: App> Drop for Open<'_, A> {
+impl<A: Backend> Drop for Open<'_, A> {
     fn drop(&mut self) {
         self.0.wakers.lock().remove(&self.1);
         self.0.port.lock().close(self.1);
     }
 }
 
-impl<A: App> PortMember for Member<'_, A> {
+impl<A: Backend> PortMember for Member<'_, A> {
     fn ids(&self) -> (NodeId, Option<NodeId>) {
         let status = self.service.handle.status();
         (status.node_id, status.leader)

@@ -4,8 +4,8 @@ use super::connection::CallerTask;
 use crate::handle::{Handle, TIMEOUT_MAX};
 use bytes::Bytes;
 use driftless_typed::{
-    CallError, Cursor, Delivery, Events, Typed, Wish, cursor_of, decode_tolerantly, read_error,
-    unavailable,
+    Backend, BackendEvents, CallError, Cursor, Delivery, Typed, Wish, cursor_of, decode_tolerantly,
+    read_error, unavailable,
 };
 use std::fmt;
 use std::future::poll_fn;
@@ -52,7 +52,7 @@ use std::time::Duration;
 /// assert_eq!(totals.next().await?, Notice::Events(vec![5]));
 /// # Ok(()) }
 /// ```
-pub struct Subscription<A: Events>(Source<A>);
+pub struct Subscription<A: Backend + BackendEvents>(Source<A>);
 
 /// The next item of a [`Subscription`]: events, or a gap.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ pub enum Notice<E> {
     Gap,
 }
 
-enum Source<A: Events> {
+enum Source<A: Backend + BackendEvents> {
     Member(Handle<Typed<A>>, Cursor),
     Client(Remote),
 }
@@ -79,7 +79,7 @@ struct Remote {
 
 type Waiting = Pin<Box<dyn Future<Output = Result<Bytes, CallError>> + Send + Sync>>;
 
-impl<A: Events> Handle<Typed<A>> {
+impl<A: Backend + BackendEvents> Handle<Typed<A>> {
     /// Subscribes to the events that [`Context::emit`](crate::Context::emit) sends to `topic` from
     /// now on. The events arrive when this member applies them, and so not while it is cut off.
     pub async fn subscribe(&self, topic: impl AsRef<[u8]>) -> Result<Subscription<A>, CallError> {
@@ -91,7 +91,7 @@ impl<A: Events> Handle<Typed<A>> {
     }
 }
 
-impl<A: Events> Subscription<A> {
+impl<A: Backend + BackendEvents> Subscription<A> {
     pub(super) async fn through(
         task: Arc<CallerTask>,
         topic: Bytes,
@@ -146,7 +146,7 @@ fn decoded<T: serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError>
         .map_err(|why| CallError::Refused(format!("this program cannot decode an event: {why}")))
 }
 
-impl<A: Events> fmt::Debug for Subscription<A> {
+impl<A: Backend + BackendEvents> fmt::Debug for Subscription<A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscription").finish_non_exhaustive()
     }

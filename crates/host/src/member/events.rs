@@ -31,6 +31,9 @@ impl Member {
             MemberEvent::Snapshot => {
                 self.node.demand_snapshot(&mut self.actions);
             }
+            MemberEvent::NewFile => {
+                self.node.demand_file(&mut self.actions);
+            }
             MemberEvent::ReadSnapshots(read) => self.jobs.use_snapshots(shared, |snapshots| {
                 read(snapshots);
                 FilesOutcome::Nothing

@@ -97,6 +97,9 @@ impl Jobs {
                     FilesOutcome::Done(snapshots.write_chunk(meta, maker, offset, &bytes, done))
                 })
             }
+            SnapshotJob::Sync { .. } | SnapshotJob::EndTransfers => {
+                unreachable!("a host enables no checkpoints")
+            }
             SnapshotJob::RemoveOlder { keep } => Box::new(move |snapshots| {
                 // Files that remain are removed with the next such job.
                 let _ = snapshots.remove_older(keep);

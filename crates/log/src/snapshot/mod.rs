@@ -18,6 +18,8 @@ use driftless_raft::{GroupId, Position};
 use std::io;
 
 pub(crate) const DIRECTORY: &str = "snapshots";
+/// An empty file. It says that the log may name a position that only the state machine has stored.
+pub(crate) const HAS_CHECKPOINTS: &str = "has-checkpoints";
 
 /// The snapshots of all groups of a node.
 #[derive(Clone, Debug)]
@@ -89,6 +91,14 @@ impl<D: Disk + Clone> SnapshotStore<D> {
             store.disk.sync_directory(DIRECTORY)?;
         }
         Ok(store)
+    }
+
+    /// Notes durably that a snapshot in the log need not have a file.
+    pub fn allow_checkpoints(&self) -> io::Result<()> {
+        match self.disk.create(HAS_CHECKPOINTS) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
+            _ => self.disk.sync_directory(""),
+        }
     }
 
     /// The disk of the snapshots.

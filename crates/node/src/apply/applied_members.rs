@@ -6,6 +6,7 @@
 //! not. Everything that is reported to others, and everything that depends on a removal, uses the
 //! applied membership instead.
 
+use crate::apply::owner::OWNER;
 use crate::apply::tally::{ComparisonEntry, Tally};
 use bytes::{BufMut, BytesMut};
 use driftless_codec::wire::{DecodeError, Reader, put_bytes, put_membership};
@@ -159,6 +160,15 @@ impl AppliedMembers {
                 self.addresses.remove(&id);
             }
         }
+    }
+
+    /// Only for the copy that becomes the sidecar of a batch: see `owner.rs`.
+    pub(crate) fn set_owner(&mut self, owner: &str) {
+        self.addresses.insert(OWNER, Address { text: owner.to_owned(), set_at: Index(0) });
+    }
+
+    pub(crate) fn take_owner(&mut self) -> Option<String> {
+        self.addresses.remove(&OWNER).map(|address| address.text)
     }
 
     /// Whether all of `changes` are in effect.

@@ -3,6 +3,7 @@
 
 pub(crate) mod applied_members;
 mod batch_ticks;
+pub(crate) mod owner;
 pub(crate) mod portable;
 pub(crate) mod replay;
 pub(crate) mod restored_state;
@@ -47,6 +48,8 @@ pub(crate) struct Applier {
     /// These two are shared with the thread that applies a batch, during which they do not change.
     sessions: Arc<Sessions>,
     members: Arc<AppliedMembers>,
+    /// The text for the sidecars of batches: see `owner.rs`.
+    pub(crate) owner: Option<Arc<str>>,
 }
 
 /// The part of a batch that has no replies yet.
@@ -96,6 +99,7 @@ impl Applier {
             reported_members: members.membership().clone(),
             sessions: sessions.into(),
             members: members.into(),
+            owner: None,
             target: applied.index,
             outstanding: None,
             ticks: BatchTicks::default(),
@@ -410,18 +414,27 @@ pub(crate) struct PendingSidecar {
     sessions: Arc<Sessions>,
     admitted: Vec<AdmittedCommand>,
     members: Arc<AppliedMembers>,
+    owner: Option<Arc<str>>,
 }
 
 impl PendingSidecar {
     pub(crate) fn of(applier: &Applier) -> Self {
         let admitted = applier.outstanding.as_ref().map(|it| it.admitted.clone());
         let (sessions, members) = (applier.sessions.clone(), applier.members.clone());
-        Self { sessions, admitted: admitted.unwrap_or_default(), members }
+        Self {
+            sessions,
+            admitted: admitted.unwrap_or_default(),
+            members,
+            owner: applier.owner.clone(),
+        }
     }
 
     /// The sidecar as of the end of the batch.
     pub(crate) fn sidecar_after(mut self, replies: &[Bytes]) -> Bytes {
         Arc::make_mut(&mut self.sessions).settle(&self.admitted, replies);
+        if let Some(owner) = &self.owner {
+            Arc::make_mut(&mut self.members).set_owner(owner);
+        }
         sidecar::encode(&self.sessions, &self.members)
     }
 }

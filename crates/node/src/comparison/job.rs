@@ -2,7 +2,7 @@
 
 use driftless_log::Disk;
 use driftless_log::DiskFile as _;
-use driftless_machine::Snapshot;
+use driftless_machine::{Snapshot, StateMachine};
 use driftless_raft::Index;
 use std::hash::Hasher as _;
 use std::io;
@@ -15,6 +15,25 @@ const PIECE_BYTES: usize = 256 << 10;
 const ASIDE_PREFIX: &str = "corrupt-";
 /// The log removes files with this suffix when it is opened.
 const ASIDE_INCOMPLETE: &str = "corrupt.new";
+
+/// What a comparison needs from the state machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freeze {
+    /// [`StateMachine::snapshot`].
+    Snapshot,
+    /// [`StateMachine::state_to_compare`].
+    StateToCompare,
+}
+
+impl Freeze {
+    /// Freezes `machine`.
+    pub fn of(self, machine: &mut impl StateMachine) -> Option<Box<dyn Snapshot>> {
+        match self {
+            Self::Snapshot => Some(machine.snapshot()),
+            Self::StateToCompare => machine.state_to_compare(),
+        }
+    }
+}
 
 /// A job from [`Node::freeze_for_comparison`](crate::Node::freeze_for_comparison), for
 /// [`SnapshotPort::compare`](crate::SnapshotPort::compare). A newer job replaces it, and so does a

@@ -22,14 +22,14 @@ pub(crate) mod replay_check;
 pub(crate) mod replies;
 mod suspicion;
 
-pub use job::{ComparisonDone, ComparisonJob};
+pub use job::{ComparisonDone, ComparisonJob, Freeze};
 
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::tally::{ComparisonEntry, Tally, void_digest};
 use crate::port::{Action, Report};
 use absence::Attendance;
 use dispute::{ConnectedVoter, Dispute};
-use driftless_machine::StateMachine;
+use driftless_machine::Snapshot;
 use driftless_raft::{Index, Moment, NodeId, Time};
 use job::JobResult;
 use replies::Doubt;
@@ -220,12 +220,12 @@ impl Comparer {
         member: NodeId,
         applied: Index,
         is_comparable: bool,
-        machine: &mut impl StateMachine,
+        freeze: impl FnOnce(Freeze) -> Option<Box<dyn Snapshot>>,
     ) -> Option<ComparisonJob> {
         match self.stage {
             ComparisonStage::MustSetAside(None) => {
                 self.stage = ComparisonStage::SettingAside;
-                Some(ComparisonJob::set_aside(applied, machine.snapshot()))
+                Some(ComparisonJob::set_aside(applied, freeze(Freeze::Snapshot)?))
             }
             ComparisonStage::MustSetAside(Some(_))
             | ComparisonStage::SettingAside
@@ -244,7 +244,7 @@ impl Comparer {
                     return None;
                 }
                 self.stage = ComparisonStage::Idle;
-                let job = ComparisonJob::digest(applied, machine.state_to_compare()?);
+                let job = ComparisonJob::digest(applied, freeze(Freeze::StateToCompare)?);
                 self.stage = ComparisonStage::Digesting;
                 self.attendance.join(now, applied);
                 Some(job)

@@ -6,6 +6,7 @@ use crate::envelope::SessionId;
 use crate::node::Node;
 use crate::port::{Action, Answer, Report, RequestError, SnapshotJob, StopReason};
 use crate::requests::refuse_all;
+use crate::snapshots::Saving;
 use crate::storage::ReadPurpose;
 use bytes::Bytes;
 use driftless_codec::Entry;
@@ -50,13 +51,16 @@ impl Node {
     }
 
     fn save_snapshot(&mut self, actions: &mut Vec<Action>) {
-        self.snapshots.begin_saving();
         let last = self.applier.applied();
         let membership = self.raft.log_terms().membership_at(last.index).clone();
         let meta = SnapshotMeta { last, membership };
-        let sidecar = self.applier.sidecar();
-        let maker = self.peers.incarnation();
-        actions.push(Action::Snapshot(SnapshotJob::Save { meta, sidecar, maker }));
+        actions.push(Action::Snapshot(match self.snapshots.begin_saving() {
+            Saving::Snapshot | Saving::Copy => {
+                let (sidecar, maker) = (self.applier.sidecar(), self.peers.incarnation());
+                SnapshotJob::Save { meta, sidecar, maker }
+            }
+            Saving::Checkpoint | Saving::EarlyCheckpoint => SnapshotJob::Sync { meta },
+        }));
     }
 
     /// Applies the next committed entries if they are in memory, and otherwise reads them from the log.

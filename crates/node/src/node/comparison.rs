@@ -2,11 +2,11 @@
 
 use crate::apply::tally::{Tally, data_voters};
 use crate::comparison::dispute::ConnectedVoter;
-use crate::comparison::{Comparison, ComparisonConditions, ComparisonDone, ComparisonJob};
+use crate::comparison::{Comparison, ComparisonConditions, ComparisonDone, ComparisonJob, Freeze};
 use crate::node::Node;
 use crate::port::{Action, RequestError};
 use driftless_codec::{EntryKind, Version};
-use driftless_machine::StateMachine;
+use driftless_machine::{Snapshot, StateMachine};
 use driftless_raft::{Index, Moment, NodeId, Role, Time};
 
 impl Node {
@@ -24,12 +24,12 @@ impl Node {
         self.comparer.verdict()
     }
 
-    /// Returns a job if the state must be frozen now. No entries are applied before that. Pass the
+    /// Returns a job if the state must be frozen now, which `freeze` does. No entries are applied before that. Pass the
     /// result to [`Node::comparison_done`].
     pub fn freeze_for_comparison(
         &mut self,
         moment: Moment,
-        machine: &mut impl StateMachine,
+        freeze: impl FnOnce(Freeze) -> Option<Box<dyn Snapshot>>,
         actions: &mut Vec<Action>,
     ) -> Option<ComparisonJob> {
         if !self.is_paused_for_comparison()
@@ -40,7 +40,7 @@ impl Node {
             return None;
         }
         if self.is_at_replay_check() {
-            return self.freeze_for_replay_check(machine, actions);
+            return self.freeze_for_replay_check(freeze, actions);
         }
         let applied = self.applier.applied().index;
         if self.has_new_verdict() {
@@ -48,7 +48,7 @@ impl Node {
             self.storage.repair.discard_state(applied);
         }
         let is_comparable = self.has_agreed_versions();
-        let job = self.comparer.freeze(moment.now, self.raft.id(), applied, is_comparable, machine);
+        let job = self.comparer.freeze(moment.now, self.raft.id(), applied, is_comparable, freeze);
         if !self.comparer.is_recovering() {
             self.advance_state_machine(actions);
         }

@@ -21,6 +21,8 @@ pub(super) struct Lifecycle {
     pub(super) joining: Option<Joining>,
     /// Set once a graceful stop has begun.
     pub(super) stopping: Option<Stopping>,
+    /// Whether the state machine was opened with the state of another member, which a snapshot will replace.
+    pub(super) replaces_foreign_state: bool,
     /// The end of the last batch with a command or a tick.
     pub(super) last_change: Option<Index>,
 }

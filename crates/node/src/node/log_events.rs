@@ -1,7 +1,6 @@
 //! Handles completed log jobs: records are durable, entries were read, or space was claimed.
 
 use crate::node::Node;
-use crate::node::snapshots::remove_older_snapshots;
 use crate::peers::dialling::MembershipView;
 use crate::port::{Action, LogDone, ReadFailure, Report, StopReason};
 use crate::replication::Permission;
@@ -31,7 +30,7 @@ impl Node {
             }
             LogDone::Read { id, entries } => self.on_log_read(moment, id, entries, actions),
             LogDone::Mended { positions } => self.on_entries_repaired(moment, &positions, actions),
-            LogDone::Compacted { snapshot } => remove_older_snapshots(snapshot, actions),
+            LogDone::Compacted { snapshot } => self.snapshot_logged(moment.now, snapshot, actions),
             LogDone::PeerRemembered { peer, known } => {
                 let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
                 for change in self.peers.peer_persisted(peer, known, view, actions) {

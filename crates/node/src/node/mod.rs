@@ -364,6 +364,7 @@ impl Node {
         if self.snapshots.end_pause(moment.now) {
             self.advance_state_machine(actions);
         }
+        self.remove_unused_copies(moment.now, actions);
         let stall_us = self.options.raft.snapshot_stall_us;
         for (to, term) in self.snapshots.stalled(moment.now, stall_us) {
             self.sending_failed(moment, to, term, "the follower timed out".into(), actions);

@@ -1,12 +1,12 @@
 //! The steps of the check of a replay that depend on the rest of the node. `comparison/replay_check.rs` explains it.
 
 use crate::comparison::replay_check::{Next, ReplayCheck};
-use crate::comparison::{ComparisonDone, ComparisonJob};
+use crate::comparison::{ComparisonDone, ComparisonJob, Freeze};
 use crate::node::Node;
 use crate::port::{Action, Report};
 use crate::storage::ReadPurpose;
 use driftless_codec::Entry;
-use driftless_machine::StateMachine;
+use driftless_machine::Snapshot;
 
 impl Node {
     pub(super) fn begin_replay_check(&mut self) {
@@ -61,7 +61,7 @@ impl Node {
 
     pub(super) fn freeze_for_replay_check(
         &mut self,
-        machine: &mut impl StateMachine,
+        freeze: impl FnOnce(Freeze) -> Option<Box<dyn Snapshot>>,
         actions: &mut Vec<Action>,
     ) -> Option<ComparisonJob> {
         if !self.replay_check.as_mut()?.begin_digest() {
@@ -71,7 +71,7 @@ impl Node {
         // The recorded digests are those of the versions that were agreed then.
         let at = self.applier.applied().index;
         let can_be_judged = self.has_agreed_versions() && self.tally().at == at;
-        let frozen = if can_be_judged { machine.state_to_compare() } else { None };
+        let frozen = if can_be_judged { freeze(Freeze::StateToCompare) } else { None };
         if frozen.is_none() {
             self.end_replay_check(actions);
         }

@@ -1,6 +1,7 @@
 //! Creates a node from the content of its log and its state machine, and takes its first step.
 
 use crate::apply::applied_members::AppliedMembers;
+use crate::apply::owner::{is_foreign, owner_text};
 use crate::apply::sessions::Sessions;
 use crate::apply::{Applier, sidecar};
 use crate::comparison::Comparer;
@@ -31,6 +32,11 @@ use driftless_raft::{
 };
 use std::collections::BTreeMap;
 
+pub(super) const FOREIGN_STATE: StartError = StartError::Machine(
+    "its files belong to another cluster, or to another data directory: move them away, and put this \
+     member's own files back if they still exist",
+);
+
 impl Node {
     /// Creates a node from the content of its log and its state machine. `known_peers` are the
     /// identities that the log remembers. Call [`Node::flush`] immediately afterwards.
@@ -59,8 +65,16 @@ impl Node {
 
         // The newest snapshot is committed, and may be ahead of the state machine.
         let mut applied = Position::new(machine.position.term, machine.position.index);
-        let (sessions, applied_members) = read_sidecar(machine, applied, &log_terms)?;
         let snapshot = snapshot.filter(|snapshot| snapshot.last > Position::ZERO);
+        let mut stored = sidecar::decode(&machine.sidecar)
+            .map_err(|_| StartError::Machine("its sidecar cannot be decoded"))?;
+        let stored_owner = stored.as_mut().and_then(|(_, members)| members.take_owner());
+        let has_foreign_state = stored_owner.is_some_and(|owner| is_foreign(&owner, &identity));
+        if has_foreign_state && snapshot.as_ref().is_none_or(|it| it.last.index <= applied.index) {
+            return Err(FOREIGN_STATE);
+        }
+        let (sessions, applied_members) = check_state(stored, applied, &log_terms)?;
+        hard_state.commit_index = hard_state.commit_index.max(applied.index);
         let mut snapshots = Snapshots::new(snapshot.clone());
         if let Some(newest) = snapshot {
             hard_state.commit_index = hard_state.commit_index.max(newest.last.index);
@@ -72,6 +86,7 @@ impl Node {
             }
         }
 
+        let owner = owner_text(&identity);
         let nonce = moment.random.rotate_left(16);
         let setup = Setup { promise_us: options.raft.promise_us(), zone: options.raft.zone };
         let mut peers = Peers::new(identity, nonce, setup, group, known_peers);
@@ -108,6 +123,8 @@ impl Node {
             options,
             raft,
         };
+        node.applier.owner = Some(owner.into());
+        node.lifecycle.replaces_foreign_state = has_foreign_state;
         node.replies.restart(applied.index);
         node.prepare_sole_bootstrap(moment.now);
         if node.options.is_cluster_closed {
@@ -130,29 +147,30 @@ impl Node {
     }
 }
 
-/// The node's own part of the state of `machine`, whose last entry is `applied`. Fails if that state does not belong
-/// to the log.
-fn read_sidecar(
-    machine: &Durable,
+/// The node's own part of a state whose last entry is `applied`. Fails if that state does not belong to the log.
+fn check_state(
+    stored: Option<(Sessions, AppliedMembers)>,
     applied: Position,
     log_terms: &LogTerms,
 ) -> Result<(Sessions, AppliedMembers), StartError> {
     // The log cannot check a position before its base. The entries there are committed.
     let base = log_terms.base().index;
     if applied.index >= base && !log_terms.contains(applied) {
-        return Err(StartError::Machine("it has applied entries that the log does not contain"));
+        return Err(StartError::Machine(
+            "it has applied entries that the log does not contain: if the data directory is new, move the \
+             files of the state machine away",
+        ));
     }
 
-    match sidecar::decode(&machine.sidecar) {
-        Ok(Some(decoded)) => Ok(decoded),
+    match stored {
+        Some(decoded) => Ok(decoded),
         // Without the sessions, this member would apply other commands than the other members.
-        Ok(None) if applied.index > Index(0) => {
+        None if applied.index > Index(0) => {
             Err(StartError::Machine("it has a state, but no sidecar"))
         }
-        Ok(None) => {
+        None => {
             Ok((Sessions::default(), AppliedMembers::of(log_terms.membership_at(base).clone())))
         }
-        Err(_) => Err(StartError::Machine("its sidecar cannot be decoded")),
     }
 }
 

@@ -132,6 +132,12 @@ pub enum SnapshotJob {
         /// directory.
         maker: u64,
     },
+    /// Get the [job that syncs](driftless_machine::StateMachine::sync_job) the state machine now, while nothing is
+    /// being applied, and run it in the background. Answered with [`SnapshotDone::Synced`].
+    Sync {
+        /// The last applied entry, and the membership.
+        meta: SnapshotMeta,
+    },
     /// Load the newest snapshot into the state machine. Answered with [`SnapshotDone::Loaded`].
     Load {
         /// The snapshot.
@@ -166,6 +172,8 @@ pub enum SnapshotJob {
         /// The snapshot that the log refers to.
         keep: Position,
     },
+    /// Close the files of all transfers, which have ended. There is no answer.
+    EndTransfers,
 }
 
 /// The result of a snapshot job.
@@ -174,6 +182,11 @@ pub enum SnapshotDone {
     /// [`SnapshotJob::Save`] is done.
     Saved {
         /// The snapshot, which is durable, or the error.
+        result: Result<SnapshotMeta, String>,
+    },
+    /// [`SnapshotJob::Sync`] is done.
+    Synced {
+        /// The checkpoint, which is durable, or the error.
         result: Result<SnapshotMeta, String>,
     },
     /// [`SnapshotJob::Load`] is done.

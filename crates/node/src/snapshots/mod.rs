@@ -1,10 +1,12 @@
 //! Snapshots: when they are taken, and the state of their transfers (Figure 13, chunk by chunk).
 
+mod copies;
 pub(crate) mod snapshot_port;
 pub(crate) mod turns;
 mod window;
 
 use crate::port::{NodeOptions, SnapshotChunk};
+use copies::Copies;
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, NodeId, Position, Term, Time};
 use std::collections::{BTreeMap, VecDeque};
@@ -84,16 +86,26 @@ pub(crate) struct ChunkSender {
     pub(crate) leader: NodeId,
 }
 
+/// The ways to save the state. `copies.rs` explains the last three.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Saving {
+    Snapshot,
+    Checkpoint,
+    /// A checkpoint that only frees a received file.
+    EarlyCheckpoint,
+    Copy,
+}
+
 /// The state of the snapshots and their transfers.
 #[derive(Debug)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(crate) struct Snapshots {
-    /// The newest durable snapshot.
+    /// The newest durable snapshot or checkpoint.
     newest: Option<SnapshotMeta>,
+    /// Set if the state machine syncs its own disk.
+    copies: Option<Box<Copies>>,
     /// The last entry of the snapshot that the log was opened with, or durably replaced by.
     restored: Option<Position>,
-    /// Whether a snapshot is being saved.
-    saving: bool,
+    saving: Option<Saving>,
     /// The snapshot that must be loaded before the state machine does anything else.
     to_load: Option<SnapshotMeta>,
     /// The snapshot that the state machine is loading. A newer one may already be waiting.
@@ -107,6 +119,8 @@ pub(crate) struct Snapshots {
     wanted: bool,
     /// The entry that the application wants a snapshot to cover; 0 if there is none.
     demanded: Index,
+    /// The entry that a new file for an export must cover.
+    demanded_file: Option<Index>,
     /// Whether the newest snapshot cannot be read, and must be replaced.
     newest_is_lost: bool,
     /// No snapshot is taken before this time: the last one failed, or was taken to free space.
@@ -127,7 +141,8 @@ impl Snapshots {
         Self {
             restored: newest.as_ref().map(|meta| meta.last),
             newest,
-            saving: false,
+            copies: None,
+            saving: None,
             to_load: None,
             loading: None,
             sending: BTreeMap::new(),
@@ -135,6 +150,7 @@ impl Snapshots {
             refused_chunk: None,
             wanted: false,
             demanded: Index(0),
+            demanded_file: None,
             newest_is_lost: false,
             retry_at: None,
             failures: 0,
@@ -146,6 +162,34 @@ impl Snapshots {
         }
     }
 
+    /// From now on, checkpoints replace snapshots. The state machine has the entries up to `applied`.
+    pub(crate) fn use_checkpoints(&mut self, applied: Index) {
+        let newest = self.newest.as_ref().map_or(Position::ZERO, |newest| newest.last);
+        self.entries_since = applied.0.saturating_sub(newest.index.0);
+        self.copies.insert(Box::default()).depend_on(newest);
+    }
+
+    pub(crate) fn uses_checkpoints(&self) -> bool {
+        self.copies.is_some()
+    }
+
+    /// The log refers to a file that this member has received.
+    pub(crate) fn depend_on_file(&mut self, last: Position) {
+        self.copies.iter_mut().for_each(|copies| copies.depend_on(last));
+    }
+
+    /// The log durably refers to the snapshot or the checkpoint at `last`.
+    pub(crate) fn logged(&mut self, last: Position) {
+        self.copies.iter_mut().for_each(|copies| copies.logged(last));
+    }
+
+    /// With checkpoints: the position before which files can be removed now. A job in progress may be about to
+    /// complete a file with an old position.
+    pub(crate) fn take_removal(&mut self, now: Time) -> Option<Position> {
+        let is_busy = self.is_saving() || self.writing.is_some() || self.must_load();
+        self.copies.as_mut().filter(|_| !is_busy)?.take_removal(now, !self.sending.is_empty())
+    }
+
     pub(crate) fn newest(&self) -> Option<&SnapshotMeta> {
         self.newest.as_ref()
     }
@@ -154,9 +198,11 @@ impl Snapshots {
         self.newest = Some(meta);
     }
 
-    /// Whether there is no transfer that may time out, and no pause that must end.
+    /// Whether there is no transfer that may time out, no pause that must end, and no copy to remove.
     pub(crate) fn is_idle(&self) -> bool {
-        self.sending.is_empty() && self.retry_at.is_none()
+        self.sending.is_empty()
+            && self.retry_at.is_none()
+            && !self.copies.as_ref().is_some_and(|copies| copies.has_copy())
     }
 
     /// Whether no snapshot can be taken for some time.
@@ -177,6 +223,7 @@ impl Snapshots {
     /// This snapshot has durably replaced the log, and must be loaded.
     pub(crate) fn restore(&mut self, meta: SnapshotMeta) {
         self.restored = Some(meta.last);
+        self.depend_on_file(meta.last);
         self.request_load(meta);
     }
 
@@ -210,10 +257,12 @@ impl Snapshots {
     pub(crate) fn count(&mut self, entries: u64, bytes: u64) {
         self.entries_since += entries;
         self.bytes_since += bytes;
+        self.copies.iter_mut().for_each(|copies| copies.batch_begun());
     }
 
     pub(crate) fn set_state_bytes(&mut self, bytes: u64) {
-        self.state_bytes = bytes;
+        // A checkpoint does not write the whole state.
+        self.state_bytes = if self.uses_checkpoints() { 0 } else { bytes };
     }
 
     /// The log reports whether the disk is nearly full.
@@ -233,6 +282,16 @@ impl Snapshots {
         self.demanded = least;
     }
 
+    /// An export needs a new file that covers `least`, which is applied.
+    pub(crate) fn demand_file(&mut self, least: Index) {
+        self.demanded_file = Some(least);
+    }
+
+    /// Whether anybody waits for a further snapshot, checkpoint or copy.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.is_demanded() || self.wanted || self.demanded_file.is_some()
+    }
+
     /// Whether the application waits for a newer snapshot.
     pub(crate) fn is_demanded(&self) -> bool {
         self.demanded > Index(0) && !self.covers(self.demanded)
@@ -244,7 +303,7 @@ impl Snapshots {
         // the transfer, or make it start again.
         let intervals = if self.sending.is_empty() { 1 } else { POSTPONED_MAX };
         let enough = self.are_intervals_over(options, intervals, 1) && self.is_in_proportion(1);
-        !self.saving && !self.is_paused() && (enough || self.is_needed(low_space))
+        !self.is_saving() && !self.is_paused() && (enough || self.is_needed(low_space))
     }
 
     /// Whether a snapshot that is due can wait for this member's turn.
@@ -263,7 +322,11 @@ impl Snapshots {
         // On a full disk, deletions free space in the state machine. Only a snapshot frees it on
         // disk.
         let may_shrink = self.entries_since > 0 && (low_space || self.is_wanted_by_log);
-        may_shrink || self.newest_is_lost || self.wanted || self.is_demanded()
+        may_shrink || self.newest_is_lost || self.is_awaited() || self.needs_early_checkpoint()
+    }
+
+    fn needs_early_checkpoint(&self) -> bool {
+        self.copies.as_ref().is_some_and(|copies| copies.needs_early_checkpoint())
     }
 
     /// Whether the entries since the last snapshot justify writing the whole state this many `times`. A
@@ -289,19 +352,45 @@ impl Snapshots {
             || is_reached(self.entries_since, options.snapshot_every_entries)
     }
 
-    pub(crate) fn begin_saving(&mut self) {
-        self.saving = true;
-        self.bytes_since = 0;
-        self.entries_since = 0;
+    /// Chooses how to save the state now.
+    pub(crate) fn begin_saving(&mut self) -> Saving {
+        let needs_file = self.wanted || self.demanded_file.is_some();
+        let kind = match () {
+            () if !self.uses_checkpoints() => Saving::Snapshot,
+            // A member that stops must not wait for a copy.
+            () if needs_file && !self.is_demanded() => Saving::Copy,
+            () if self.needs_early_checkpoint() => Saving::EarlyCheckpoint,
+            () => Saving::Checkpoint,
+        };
+        self.saving = Some(kind);
+        if kind != Saving::Copy {
+            (self.bytes_since, self.entries_since) = (0, 0);
+            self.copies.iter_mut().for_each(|copies| copies.checkpoint_begun());
+        }
+        kind
     }
 
-    pub(crate) fn is_saving(&self) -> bool {
+    pub(crate) fn saving(&self) -> Option<Saving> {
         self.saving
     }
 
-    pub(crate) fn saved(&mut self) {
-        self.saving = false;
+    pub(crate) fn is_saving(&self) -> bool {
+        self.saving.is_some()
+    }
+
+    /// A snapshot or a copy up to `last` is in a file.
+    pub(crate) fn file_saved(&mut self, now: Time, last: Position) {
         self.wanted = false;
+        self.demanded_file.take_if(|least| *least <= last.index);
+        if let Some(copies) = &mut self.copies {
+            copies.copy_saved(now, last);
+            (self.saving, self.failures) = (None, 0);
+        }
+    }
+
+    /// A snapshot or a checkpoint is durable.
+    pub(crate) fn saved(&mut self) {
+        self.saving = None;
         self.newest_is_lost = false;
         self.failures = 0;
         self.is_wanted_by_log = false;
@@ -323,8 +412,7 @@ impl Snapshots {
     /// Saving a snapshot failed. The entries that it would have covered still count, so the next
     /// one is due right after the pause.
     pub(crate) fn failed(&mut self, now: Time, options: &NodeOptions, is_low: bool) {
-        self.saving = false;
-        self.wanted = false;
+        (self.saving, self.wanted, self.demanded_file) = (None, false, None);
         let doubled_max = if is_low { DOUBLED_WHILE_LOW } else { 6 };
         self.retry_at = Some(now.after(RETRY_US << self.failures.min(doubled_max)));
         self.failures += 1;
@@ -341,7 +429,15 @@ impl Snapshots {
         !std::mem::replace(&mut self.newest_is_lost, true)
     }
 
-    /// The newest snapshot, unless it cannot be read.
+    /// The file that was being sent is damaged or missing. Returns whether this is new.
+    pub(crate) fn lose_sent_file(&mut self) -> bool {
+        match &mut self.copies {
+            Some(copies) => copies.lose_copy(),
+            None => self.lose_newest(),
+        }
+    }
+
+    /// The newest snapshot or checkpoint, unless it is lost.
     pub(crate) fn to_send(&self) -> Option<&SnapshotMeta> {
         self.newest.as_ref().filter(|_| !self.newest_is_lost)
     }
@@ -360,18 +456,25 @@ impl Snapshots {
 
     /// Whether a snapshot that covers `least` can be sent now.
     pub(crate) fn can_send(&self, least: Index) -> bool {
-        self.to_send().is_some_and(|newest| newest.last.index >= least)
+        match &self.copies {
+            Some(copies) => copies.copy_covers(least),
+            None => self.to_send().is_some_and(|newest| newest.last.index >= least),
+        }
     }
 
     /// Begins a transfer. If no snapshot is recent enough, it waits for the next one.
     pub(crate) fn begin_sending(&mut self, now: Time, request: SnapshotRequest) {
         let waits = !self.can_send(request.least);
         if waits {
-            self.wanted = !self.saving;
+            self.wanted = !matches!(self.saving, Some(Saving::Snapshot | Saving::Copy));
         }
         let window = Window::new(request.resume.filter(|_| !waits).unwrap_or_default());
         let sending = Sending { request, last_ack: now, waits, received: 0, window };
         self.sending.insert(request.to, sending);
+    }
+
+    pub(crate) fn is_sending(&self) -> bool {
+        !self.sending.is_empty()
     }
 
     /// The transfer to `to`, even if it waits for a snapshot.
@@ -421,7 +524,7 @@ impl Snapshots {
         let is_busy = |writing: &Writing| {
             writing.sender != sender || writing.has_last_chunk || writing.bytes > WINDOW_BYTES_MAX
         };
-        if self.saving || self.writing.as_ref().is_some_and(is_busy) {
+        if self.is_saving() || self.writing.as_ref().is_some_and(is_busy) {
             self.refused_chunk = Some((sender, chunk.meta.last));
             return false;
         }
@@ -444,6 +547,6 @@ impl Snapshots {
 
     /// The chunk that was not accepted, if it can be accepted now.
     pub(crate) fn take_refused_chunk(&mut self) -> Option<(ChunkSender, Position)> {
-        self.refused_chunk.take_if(|_| !self.saving && self.writing.is_none())
+        self.refused_chunk.take_if(|_| self.saving.is_none() && self.writing.is_none())
     }
 }

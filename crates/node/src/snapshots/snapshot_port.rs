@@ -7,7 +7,7 @@ use bytes::Bytes;
 use driftless_log::{
     Disk, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotStore, SnapshotWriter,
 };
-use driftless_machine::{Snapshot, StateMachine};
+use driftless_machine::{Snapshot, StateMachine, SyncJob};
 use driftless_raft::{GroupId, NodeId, Position};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -64,6 +64,17 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         }
     }
 
+    /// Makes the batches of a state machine durable, up to `meta.last`.
+    pub fn sync(&self, meta: SnapshotMeta, job: SyncJob) -> SnapshotDone {
+        let synced = self.store.allow_checkpoints().and_then(|()| job());
+        SnapshotDone::Synced { result: synced.map(|()| meta).map_err(|error| error.to_string()) }
+    }
+
+    /// Closes the files of abandoned transfers, which occupy the disk even if they were removed.
+    pub fn end_transfers(&mut self) {
+        self.sending.clear();
+    }
+
     /// Saves a snapshot for a member that has not started yet.
     pub fn save_first(
         &self,
@@ -104,10 +115,11 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         Ok(Some(sidecar))
     }
 
-    /// Opens the newest snapshot. Returns its sidecar, and the file at the data of the state machine.
+    /// Opens and verifies the newest snapshot. Returns its sidecar, and the file at the data of the state machine.
     pub fn open_newest(&self) -> Result<(Bytes, SnapshotReader<D::File>), SnapshotError> {
         let newest = self.store.list(self.group)?.pop().ok_or(SnapshotError::NotFound)?;
         let mut reader = self.store.read(self.group, newest)?;
+        reader.verify()?;
         Ok((read_sidecar(&mut reader)?, reader))
     }
 

@@ -37,6 +37,7 @@ pub(crate) fn check_final_state(system: &mut System<'_>) -> Result<(), Breach> {
         // A new witness may get the position of a snapshot, but never the entry that adds it. `verify` then
         // cannot know that it needs no file.
         let is_unadded_witness = report.snapshots.is_empty()
+            && !report.problems.is_empty()
             && !system.cluster.committed.contains(*id)
             && matches!(&report.groups[..], [group]
                 if group.snapshot.is_some() && !group.membership.contains(*id));

@@ -86,7 +86,7 @@ impl Cluster<'_> {
         member.disk = SimDisk::new(false);
         let durable = std::mem::take(&mut member.durable);
         member.wiped.push((member.incarnation, durable.log_terms().clone()));
-        (member.copy, member.join) = (None, None);
+        (member.copy, member.join, member.has_old_log) = (None, None, false);
         member.damage = DiskDamage::None;
         member.rotten_file = None;
         member.unrepaired.clear();
@@ -113,7 +113,7 @@ impl Cluster<'_> {
         let member = self.members.get_mut(&id).expect("a member of this world");
         assert!(member.running.is_none(), "the disk of a running process must not be replaced");
         let Some(copy) = member.copy.take() else { return };
-        (member.disk, member.damage) = (copy.disk, copy.damage);
+        (member.disk, member.damage, member.has_old_log) = (copy.disk, copy.damage, true);
         let durable = std::mem::replace(&mut member.durable, copy.durable);
         member.wiped.push((member.incarnation, durable.log_terms().clone()));
         self.forget_peers(id);

@@ -51,6 +51,8 @@ pub(crate) struct SimMember {
     /// The name and the content of the file that was corrupted last. After a crash, the log may still refer to a
     /// snapshot that was replaced.
     pub(crate) rotten_file: Option<(String, Vec<u8>)>,
+    /// Whether an old copy has replaced the disk. The copy lacks the files of the state machine.
+    pub(crate) has_old_log: bool,
     /// The damaged entries that the member has found, and has not written again. A snapshot or a truncation may
     /// drop them instead, and a crash before that is durable brings them back.
     pub(crate) unrepaired: BTreeSet<Position>,
@@ -142,6 +144,7 @@ impl SimMember {
             copy: None,
             damage: DiskDamage::None,
             rotten_file: None,
+            has_old_log: false,
             unrepaired: BTreeSet::new(),
             lost: None,
             is_removed: false,

@@ -2,10 +2,12 @@
 
 use bytes::Bytes;
 use driftless_node::machine::{
-    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, SnapshotFile, StateMachine, Tick,
+    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, SnapshotFile, StateMachine,
+    SyncJob, Tick,
 };
 use std::any::Any;
 use std::io::Read;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -54,6 +56,18 @@ impl<M: StateMachine> Downcast for WithAnyReader<M> {
 /// Implements all of [`StateMachine`] but its reader with the field `inner`.
 macro_rules! forward_to_inner {
     () => {
+        fn use_directory(&mut self, directory: &Path) {
+            self.inner.use_directory(directory);
+        }
+
+        fn sync_job(&mut self) -> Option<SyncJob> {
+            self.inner.sync_job()
+        }
+
+        fn check_database(&self, file: &Path) -> Result<(), String> {
+            self.inner.check_database(file)
+        }
+
         fn open(&mut self) -> Durable {
             self.inner.open()
         }

@@ -4,7 +4,7 @@
 use crate::app::App;
 use crate::encoding::fingerprint;
 use crate::panics::catching;
-use crate::replica::{Output, Replica, Ticks};
+use crate::replica::{Execute, Output, Replica, Ticks};
 use bytes::Bytes;
 use driftless_machine::Failure;
 
@@ -23,7 +23,7 @@ impl<A: App> Checks<A> {
     }
 
     /// Checks a batch that `replica` has applied. `hash` is that of its [`Output`].
-    pub(crate) fn check(
+    pub(crate) fn check<E: Execute<A>>(
         &mut self,
         replica: &Replica<A>,
         (version, ticks, commands): (u32, &Ticks, &[Bytes]),
@@ -34,7 +34,7 @@ impl<A: App> Checks<A> {
         if let Some(copy) = &mut self.copy {
             let mut output = Output::new(commands.len(), true);
             let state = |it: &Replica<A>| catching(|| fingerprint(&it.compared()));
-            let what = match copy.apply(version, ticks, commands, &mut output) {
+            let what = match copy.apply::<E>(version, ticks, commands, &mut output) {
                 Err(_) => Some("panics"),
                 Ok(()) if output.hash != hash => Some("gives another reply or event"),
                 Ok(()) if is_due && state(copy) != state(replica) => Some("reaches another state"),

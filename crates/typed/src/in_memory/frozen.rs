@@ -4,10 +4,12 @@
 //! first: the reader of the snapshot, or the thread that applies the next batch. Only this step delays
 //! commands.
 
+use super::snapshots::unstorable;
 use crate::app::App;
+use crate::backend::Purpose;
 use crate::encoding::{Summary, summarize};
 use crate::panics::catching;
-use crate::replica::{Replica, unstorable};
+use crate::replica::Replica;
 use crate::state::State;
 use bytes::Bytes;
 use driftless_machine::Snapshot;
@@ -23,12 +25,6 @@ const LARGE_BLOCK_BYTES: usize = 96 << 10;
 
 /// Makes a frozen copy.
 pub(crate) type MakeCopy<A> = fn(&Replica<A>) -> Replica<A>;
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Snapshot,
-    Comparison,
-}
 
 /// The request for the current state.
 pub(crate) struct Freeze<A: App> {

@@ -355,7 +355,7 @@ impl Caller {
     fn finish(&mut self, key: u64, result: Result<Bytes, CallError>) {
         let Some(call) = self.remove(key) else { return };
         let result = result.map_err(|error| match error {
-            CallError::ReplyLost(_) => error,
+            CallError::ReplyLost(_) | CallError::Failed(_) => error,
             // The last error says nothing about earlier attempts.
             error if call.may_be_done => unavailable(error, true),
             error => error,

@@ -27,6 +27,11 @@ impl Disk {
         Self(Arc::new(Mutex::new(self.0.lock().unwrap().clone())))
     }
 
+    /// The member knows of the last sync, so no power cut can happen in the middle of it.
+    pub(crate) fn confirm_sync(&self) {
+        self.0.lock().unwrap().synced.clear();
+    }
+
     /// Undoes a part of the unsynced writes. Returns whether any data was lost.
     pub(crate) fn cut_power(&self, random: &mut Random) -> bool {
         let File { bytes, synced, unsynced } = &mut *self.0.lock().unwrap();

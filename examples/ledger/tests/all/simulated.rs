@@ -3,7 +3,7 @@
 
 use crate::disk::Disk;
 use crate::machine::{Balances, Ledger};
-use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
+use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine, SyncJob};
 use driftless::{Bytes, NodeId};
 use driftless_sim::linearizable::Model;
 use driftless_sim::random::Random;
@@ -17,7 +17,7 @@ const ACCOUNTS: [&str; 4] = ["alice", "bob", "carol", "dave"];
 fn the_ledger_survives_power_cuts() {
     let counts = Counts::default();
     let run = |scenario: Scenario| {
-        let clients = Clients::new(&scenario, |ledger| ledger, &counts);
+        let clients = Clients::new(&scenario, OnDisk, &counts);
         World::of_scenario(scenario, clients).run()
     };
     let verdict = Campaign::new(0, 12).run_scenarios(run, |_| {});
@@ -32,7 +32,7 @@ fn a_position_in_another_transaction_is_found() {
     let counts = Counts::default();
     let failure = (0..30).map(Scenario::draw).find_map(|scenario| {
         let clients =
-            Clients::new(&scenario, |it| TwoTransactions(it, Durable::default()), &counts);
+            Clients::new(&scenario, |it, _| TwoTransactions(it, Durable::default()), &counts);
         World::of_scenario(scenario, clients).run().failure
     });
     let property = failure.expect("commands are applied twice after a crash").property;
@@ -90,14 +90,14 @@ struct Counts {
 
 /// The clients of a simulation, and the database files of its members.
 struct Clients<'a, M> {
-    wrap: fn(Ledger) -> M,
+    wrap: fn(Ledger, Disk) -> M,
     disks: BTreeMap<NodeId, Disk>,
     random: Random,
     counts: &'a Counts,
 }
 
 impl<'a, M> Clients<'a, M> {
-    fn new(scenario: &Scenario, wrap: fn(Ledger) -> M, counts: &'a Counts) -> Self {
+    fn new(scenario: &Scenario, wrap: fn(Ledger, Disk) -> M, counts: &'a Counts) -> Self {
         Self { wrap, disks: BTreeMap::new(), random: Random::new(scenario.seed), counts }
     }
 }
@@ -111,10 +111,10 @@ impl<M: StateMachine<Reader = Balances>> Workload<M> for Clients<'_, M> {
 
     fn machine(&mut self, member: NodeId) -> M {
         let disk = self.disks.entry(member).or_default().clone();
-        let database = redb::Builder::new().create_with_backend(disk).unwrap();
+        let database = redb::Builder::new().create_with_backend(disk.clone()).unwrap();
         let mut ledger = Ledger::new(database).unwrap();
         self.counts.starts_with_data.fetch_add((ledger.open().position.index > 0).into(), Relaxed);
-        (self.wrap)(ledger)
+        (self.wrap)(ledger, disk)
     }
 
     fn process_ends(&mut self, member: NodeId, loses_power: bool) {
@@ -150,6 +150,38 @@ impl<M: StateMachine<Reader = Balances>> Workload<M> for Clients<'_, M> {
 
     fn last_reads(&self) -> Vec<Input> {
         ACCOUNTS.map(|account| (account, None)).into()
+    }
+}
+
+/// The ledger, which tells its disk when a sync has been reported.
+struct OnDisk(Ledger, Disk);
+
+impl StateMachine for OnDisk {
+    type Reader = Balances;
+
+    fn sync_job(&mut self) -> Option<SyncJob> {
+        let (sync, disk) = (self.0.sync_job()?, self.1.clone());
+        Some(Box::new(move || sync().map(|()| disk.confirm_sync())))
+    }
+
+    fn open(&mut self) -> Durable {
+        self.0.open()
+    }
+
+    fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
+        self.0.apply(batch)
+    }
+
+    fn reader(&self) -> Balances {
+        self.0.reader()
+    }
+
+    fn snapshot(&mut self) -> Box<dyn Snapshot> {
+        self.0.snapshot()
+    }
+
+    fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError> {
+        self.0.restore(snapshot)
     }
 }
 

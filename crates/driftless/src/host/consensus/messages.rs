@@ -57,6 +57,12 @@ impl HostConsensus {
                     member.front.snapshot_demands.add(applied.index, reply);
                     MemberEvent::Snapshot
                 }
+                ApplicationMessage::NewFile(reply) => {
+                    let applied =
+                        self.core.node(group).map(Node::applied_position).unwrap_or_default();
+                    member.front.file_demands.add(applied.index, reply);
+                    MemberEvent::NewFile
+                }
                 ApplicationMessage::OpenSnapshot(reply) => open_snapshot_event(reply),
                 ApplicationMessage::Handler(handler, runtime) => {
                     member.front.register_handler(handler, runtime);

@@ -9,12 +9,42 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::sidecar;
 use crate::node::Node;
-use crate::port::{Action, Report, SnapshotDone, SnapshotJob, StopReason};
+use crate::node::start::FOREIGN_STATE;
+use crate::port::{Action, Report, SnapshotDone, SnapshotJob, StartError, StopReason};
+use crate::snapshots::Saving;
 use bytes::Bytes;
 use driftless_log::SnapshotMeta;
-use driftless_raft::{Index, Moment, Position};
+use driftless_machine::StateMachine;
+use driftless_raft::{Index, Moment, Position, Time};
 
 impl Node {
+    /// Lets checkpoints replace the snapshots, if `machine` syncs its own disk. To be called before the first event.
+    pub fn enable_checkpoints(
+        &mut self,
+        machine: &mut impl StateMachine,
+    ) -> Result<(), StartError> {
+        if machine.sync_job().is_none() || self.is_witness() {
+            return Ok(());
+        }
+        if self.lifecycle.replaces_foreign_state {
+            // That state has no other copy.
+            return Err(FOREIGN_STATE);
+        }
+        self.snapshots.use_checkpoints(self.applier.applied().index);
+        Ok(())
+    }
+
+    /// Writes all applied entries to a new file as soon as possible, even if a snapshot or a checkpoint covers them.
+    /// Returns the last of them. The result is a [`SnapshotDone::Saved`].
+    pub fn demand_file(&mut self, actions: &mut Vec<Action>) -> Index {
+        let least = self.applier.applied().index;
+        if !self.lifecycle.has_stopped() {
+            self.snapshots.demand_file(least);
+            self.advance_state_machine(actions);
+        }
+        least
+    }
+
     /// Takes a snapshot as soon as possible, unless the newest one covers all applied entries.
     /// Returns the last of them. [`Status::snapshot`](crate::Status) shows when it is covered.
     pub fn demand_snapshot(&mut self, actions: &mut Vec<Action>) -> Index {
@@ -34,12 +64,19 @@ impl Node {
     ) {
         match done {
             SnapshotDone::Saved { result } => {
-                self.saved(moment, result, actions);
-                self.begin_waiting_transfers(moment, actions);
-                self.request_refused_chunk(actions);
-                if self.snapshots.is_demanded() {
-                    self.advance_state_machine(actions);
+                if let Ok(meta) = &result {
+                    self.snapshots.file_saved(moment.now, meta.last);
                 }
+                // The log does not refer to a copy.
+                if result.is_err() || !self.snapshots.uses_checkpoints() {
+                    self.saved(moment, result, actions);
+                }
+                self.begin_waiting_transfers(moment, actions);
+                self.continue_after_saving(moment.now, actions);
+            }
+            SnapshotDone::Synced { result } => {
+                self.saved(moment, result, actions);
+                self.continue_after_saving(moment.now, actions);
             }
             SnapshotDone::Loaded { result } => self.loaded(moment, result, actions),
             SnapshotDone::Chunk { to, result } => self.chunk_read(moment, to, result, actions),
@@ -55,7 +92,40 @@ impl Node {
         }
     }
 
-    /// Saving a snapshot is done. If it is durable, the log can be compacted.
+    /// Does the work that has waited while the state was being saved.
+    fn continue_after_saving(&mut self, now: Time, actions: &mut Vec<Action>) {
+        self.remove_unused_copies(now, actions);
+        self.request_refused_chunk(actions);
+        if self.snapshots.is_awaited() || self.snapshots.uses_checkpoints() {
+            self.advance_state_machine(actions);
+        }
+    }
+
+    /// The log durably refers to the snapshot or the checkpoint at `last`, so older snapshots can be removed. (There
+    /// may already be a newer one that the log does not refer to yet.)
+    pub(super) fn snapshot_logged(&mut self, now: Time, last: Position, actions: &mut Vec<Action>) {
+        if self.snapshots.uses_checkpoints() {
+            self.snapshots.logged(last);
+            self.remove_unused_copies(now, actions);
+        } else {
+            actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep: last }));
+        }
+    }
+
+    /// With checkpoints: removes the files that no restart and no follower needs.
+    pub(super) fn remove_unused_copies(&mut self, now: Time, actions: &mut Vec<Action>) {
+        // A repair may receive a file with the position of the last checkpoint.
+        if self.storage.repair.is_done()
+            && let Some(keep) = self.snapshots.take_removal(now)
+        {
+            actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep }));
+            if !self.snapshots.is_sending() {
+                actions.push(Action::Snapshot(SnapshotJob::EndTransfers));
+            }
+        }
+    }
+
+    /// Saving a snapshot or a checkpoint is done. If it is durable, the log can be compacted.
     fn saved(
         &mut self,
         moment: Moment,
@@ -71,6 +141,7 @@ impl Node {
             }
         };
 
+        let is_early = self.snapshots.saving() == Some(Saving::EarlyCheckpoint);
         let frees_space = self.snapshots.saved_for_space(moment.now, self.storage.space.is_low());
         let previous = self.snapshots.newest().map_or(Index(0), |newest| newest.last.index);
         let last = meta.last;
@@ -80,6 +151,8 @@ impl Node {
 
         actions.push(Action::Report(Report::SnapshotSaved { last }));
         self.snapshots.set_newest(meta);
+        // After a restart, a follower that is a little behind must not need a copy.
+        let previous = if is_early { Index(0) } else { previous };
         self.compact_after_snapshot(moment, previous, last.index, frees_space, actions);
     }
 
@@ -109,7 +182,13 @@ impl Node {
             return;
         }
 
-        let (sessions, members) = match result.and_then(decode_sidecar) {
+        let missing = if self.snapshots.uses_checkpoints() {
+            "the state machine has lost data that it had synced"
+        } else {
+            "there is no such snapshot"
+        };
+        let result = result.and_then(|sidecar| decode_sidecar(&sidecar.ok_or(missing)?));
+        let (sessions, members) = match result {
             Ok(own) => own,
             Err(why) => {
                 let is_replaceable = self.begin_snapshot_repair(moment, meta.last.index);
@@ -131,7 +210,7 @@ impl Node {
         actions.push(Action::Report(Report::SnapshotInstalled { last }));
         // The log may not refer to an adopted snapshot yet. Its compaction removes the older ones.
         if self.snapshots.is_restored(last) {
-            remove_older_snapshots(last, actions);
+            self.snapshot_logged(moment.now, last, actions);
         }
 
         self.on_snapshot_replaced(actions);
@@ -143,14 +222,9 @@ impl Node {
 }
 
 /// The node's own part of a snapshot that the state machine has loaded.
-fn decode_sidecar(bytes: Option<Bytes>) -> Result<(Sessions, AppliedMembers), String> {
-    let bytes = bytes.ok_or("there is no such snapshot")?;
-    let decoded = sidecar::decode(&bytes).map_err(|error| format!("bad sidecar: {error}"))?;
-    decoded.ok_or_else(|| "its sidecar is empty".to_owned())
-}
-
-/// The log durably refers to the snapshot at `keep`, so older ones can be removed. (There may
-/// already be a newer one that the log does not refer to yet.)
-pub(super) fn remove_older_snapshots(keep: Position, actions: &mut Vec<Action>) {
-    actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep }));
+fn decode_sidecar(bytes: &Bytes) -> Result<(Sessions, AppliedMembers), String> {
+    let decoded = sidecar::decode(bytes).map_err(|error| format!("bad sidecar: {error}"))?;
+    let (sessions, mut members) = decoded.ok_or("its sidecar is empty")?;
+    members.take_owner();
+    Ok((sessions, members))
 }

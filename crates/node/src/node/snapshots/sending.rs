@@ -92,7 +92,7 @@ impl Node {
                 self.read_chunk(to, actions);
             }
             Err(why) => {
-                if self.snapshots.lose_newest() {
+                if self.snapshots.lose_sent_file() {
                     actions.push(Action::Report(Report::SnapshotLost(why.clone())));
                 }
                 self.sending_failed(moment, to, term, why, actions);

@@ -185,6 +185,9 @@ pub(super) fn snapshot_job(member: &mut TestMember, job: SnapshotJob) -> Option<
             disk.oldest_kept = keep;
             return None;
         }
+        SnapshotJob::Sync { .. } | SnapshotJob::EndTransfers => {
+            unreachable!("it has no checkpoints")
+        }
         SnapshotJob::Save { meta, sidecar, maker } => {
             disk.maker = maker;
             disk.snapshot = Some((meta.clone(), sidecar, member.machine.clone()));

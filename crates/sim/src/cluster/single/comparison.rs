@@ -15,7 +15,8 @@ impl Cluster<'_> {
         let now = self.now;
         let moment = self.member(process.member).moment(now);
         let single = self.single(process);
-        let job = single.node.freeze_for_comparison(moment, &mut single.machine, actions);
+        let job =
+            single.node.freeze_for_comparison(moment, |it| it.of(&mut single.machine), actions);
         if job.is_some() && std::mem::replace(&mut single.comparing, job).is_none() {
             self.schedule_comparing(process);
         }

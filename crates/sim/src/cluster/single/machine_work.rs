@@ -89,6 +89,10 @@ impl Cluster<'_> {
                 let frozen = single.machine.snapshot();
                 SnapshotWork::Save { meta, sidecar, maker, frozen }
             }
+            SnapshotJob::Sync { meta } => {
+                let job = single.machine.sync_job().expect("the machine has offered this job");
+                SnapshotWork::Sync { meta, job }
+            }
             job => {
                 single.comparing.take_if(|_| matches!(job, SnapshotJob::Load { .. }));
                 SnapshotWork::Other(job)
@@ -136,7 +140,7 @@ impl Cluster<'_> {
         }
     }
 
-    /// A member loaded its snapshot; only a witness may have none.
+    /// A member loaded its snapshot. Only a witness may have none, or a member whose state machine has lost its disk.
     fn loaded(
         &mut self,
         process: Process,
@@ -151,7 +155,7 @@ impl Cluster<'_> {
             }
             Ok(None) => {
                 ensure!(
-                    self.witnesses.contains(&id),
+                    self.witnesses.contains(&id) || self.members[&id].has_old_log,
                     Starts,
                     "member {id} has no snapshot at {index}, and is not a witness"
                 );

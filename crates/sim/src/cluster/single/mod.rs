@@ -11,7 +11,7 @@ use crate::engine::clock::WorldTime;
 use crate::erased::AnyMachine;
 use bytes::Bytes;
 use driftless_node::log::{Log, SnapshotMeta};
-use driftless_node::machine::Snapshot;
+use driftless_node::machine::{Snapshot, SyncJob};
 use driftless_node::raft::{GroupId, Index};
 use driftless_node::{
     ApplyJob, ComparisonJob, LogDone, LogJob, Node, SnapshotDone, SnapshotJob, SnapshotPort,
@@ -46,6 +46,7 @@ pub(crate) struct SingleMember {
 /// A snapshot job. The machine's state is frozen when the job is queued.
 enum SnapshotWork {
     Save { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
+    Sync { meta: SnapshotMeta, job: SyncJob },
     Other(SnapshotJob),
 }
 
@@ -68,10 +69,13 @@ impl SingleMember {
             SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
                 return Some(self.snapshots.save(&meta, &sidecar, maker, frozen.as_mut()));
             }
+            SnapshotWork::Sync { meta, job } => {
+                return Some(self.snapshots.sync(meta, job));
+            }
             SnapshotWork::Other(job) => job,
         };
         match job {
-            SnapshotJob::Save { .. } => {
+            SnapshotJob::Save { .. } | SnapshotJob::Sync { .. } => {
                 unreachable!("the state was frozen when the job was queued")
             }
             SnapshotJob::Load { meta } => Some(self.snapshots.load(&meta, &mut self.machine)),
@@ -80,6 +84,10 @@ impl SingleMember {
             }
             SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
                 Some(self.snapshots.write_chunk(meta, maker, offset, &bytes, done))
+            }
+            SnapshotJob::EndTransfers => {
+                self.snapshots.end_transfers();
+                None
             }
             SnapshotJob::RemoveOlder { keep } => {
                 // Files that remain are removed with the next job.

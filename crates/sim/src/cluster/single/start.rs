@@ -39,6 +39,7 @@ impl Cluster<'_> {
         let moment = self.member(id).moment(now);
         let mut node = Node::new(options, identity, recovered, known, &durable, moment)
             .map_err(|error| self.node_failure(id, &error))?;
+        node.enable_checkpoints(&mut machine).map_err(|error| self.node_failure(id, &error))?;
         node.set_machine_version(machine.newest_version());
         node.set_frees_space(machine.frees_space);
         node.observe_machine(&machine, &mut Vec::new());

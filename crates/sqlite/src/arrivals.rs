@@ -1,0 +1,120 @@
+//! Databases that arrive from elsewhere: the copy of another member, an export, or a database from before the cluster.
+
+use crate::error::Result;
+use crate::files::{Files, remove, with_suffix};
+use crate::schema::{self, CREATE_OWN_TABLES};
+use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
+use rusqlite::{Connection, OpenFlags};
+use std::fs::File;
+use std::io::{self, BufWriter, Read, Write};
+use std::path::Path;
+
+const MAGIC: &[u8; 16] = b"SQLite format 3\0";
+/// The file is synced after this many bytes. One large sync would delay those of the log.
+const SYNC_EVERY_BYTES: u64 = 8 << 20;
+
+/// Checks a database from before the cluster, and changes nothing in its directory.
+pub(crate) fn check_existing(file: &Path, schema: &[&str]) -> Result<()> {
+    let file = file.canonicalize()?;
+    for journal in ["-wal", "-journal"].map(|suffix| with_suffix(&file, suffix)) {
+        if journal.metadata().is_ok_and(|journal| journal.len() > 0) {
+            return Err(format!(
+                "some of its changes may be in {}: stop the program that uses it, make a copy with \
+                 `sqlite3 FILE '.backup COPY'`, and start from that copy",
+                journal.display()
+            )
+            .into());
+        }
+    }
+
+    let uri = format!(
+        "file:{}?immutable=1",
+        percent_encode(file.as_os_str().as_encoded_bytes(), NON_ALPHANUMERIC)
+    );
+    let connection = Connection::open_with_flags(
+        uri,
+        OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI,
+    )?;
+    let problem = schema::texts(&connection, "PRAGMA quick_check(1)")
+        .map(|mut it| it.pop().filter(|it| it != "ok"));
+    if let Some(problem) = problem.unwrap_or_else(|error| Some(error.to_string())) {
+        return Err(format!("it is damaged or incomplete ({problem}): use another copy").into());
+    }
+    if let Some(why) = schema::broken_reference(&connection, None)? {
+        return Err(format!(
+            "its rows do not fit together ({why}): find them with `PRAGMA foreign_key_check`"
+        )
+        .into());
+    }
+    check_schema(&connection, schema)
+}
+
+/// A database without a history of migrations must have the newest schema of this program.
+fn check_schema(connection: &Connection, schema: &[&str]) -> Result<()> {
+    if schema::has_own_tables(connection)? {
+        return Ok(schema::version_of(&schema::history(connection)?, schema).map(drop)?);
+    }
+    let (needed, found) =
+        (schema::rehearse(schema)?.own(schema::parts)?, schema::parts(connection)?);
+    // In this order, a table comes before its columns.
+    match needed.difference(&found).last() {
+        Some(part) => {
+            Err(format!("it lacks the {part}, which `SCHEMA` creates: give both the same schema")
+                .into())
+        }
+        None => Ok(()),
+    }
+}
+
+/// Stores `snapshot` durably beside the database, without the library's row `dropped`.
+pub(crate) fn receive(
+    files: &Files,
+    snapshot: &mut dyn Read,
+    dropped: &[u8],
+    schema: &[&str],
+) -> Result<()> {
+    let received = store(files, snapshot).and_then(|file| {
+        adopt(&files.received(), dropped, schema)?;
+        if files.is_real() {
+            file.sync_all()?;
+        }
+        Ok(())
+    });
+    // On a full disk, the partial file would take up space that the log needs.
+    received.inspect_err(|_| drop(remove(&files.received())))
+}
+
+fn store(files: &Files, snapshot: &mut dyn Read) -> Result<File> {
+    let mut start = Vec::new();
+    snapshot.take(MAGIC.len() as u64).read_to_end(&mut start)?;
+    if start != MAGIC {
+        return Err("it is not an SQLite database: run the program that wrote it".into());
+    }
+
+    let file = File::create(files.received())?;
+    let mut out = BufWriter::with_capacity(256 << 10, &file);
+    out.write_all(&start)?;
+    while io::copy(&mut snapshot.take(SYNC_EVERY_BYTES), &mut out)? == SYNC_EVERY_BYTES {
+        if files.is_real() {
+            file.sync_data()?;
+        }
+    }
+    out.flush()?;
+    drop(out);
+    Ok(file)
+}
+
+/// After a crash, the file is received again, so it needs no journal.
+fn adopt(file: &Path, dropped: &[u8], schema: &[&str]) -> Result<()> {
+    let connection = Connection::open(file)?;
+    connection.execute_batch("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF; BEGIN")?;
+    check_schema(&connection, schema)?;
+    if !schema::has_own_tables(&connection)? {
+        connection.execute_batch(CREATE_OWN_TABLES)?;
+        for (version, text) in (0..).zip(schema) {
+            schema::record_migration(&connection, version, text)?;
+        }
+    }
+    connection.execute("DELETE FROM _driftless WHERE key = ?", [dropped])?;
+    Ok(connection.execute_batch("COMMIT")?)
+}

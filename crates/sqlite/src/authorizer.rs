@@ -1,0 +1,121 @@
+//! Decides which statements an application may prepare. The others would make the members differ, or separate a command
+//! from the position of its batch.
+
+use rusqlite::hooks::AuthAction::{
+    AlterTable, Analyze, Attach, CreateIndex, CreateTable, CreateTempIndex, CreateTempTable,
+    CreateTempTrigger, CreateTempView, CreateTrigger, CreateView, CreateVtable, Delete, Detach,
+    DropTable, Function, Insert, Pragma, Read, Recursive, Savepoint, Select, Transaction, Update,
+};
+use rusqlite::hooks::Authorization::{Allow, Ignore};
+use rusqlite::hooks::{AuthAction, AuthContext, Authorization, TransactionOperation};
+
+/// Begins the names of the library's tables.
+const OWN_TABLES: &str = "_driftless";
+
+/// Pragmas that describe the schema.
+const DESCRIBING_PRAGMAS: &[&str] =
+    &["foreign_key_list", "index_info", "index_list", "index_xinfo", "table_info", "table_xinfo"];
+/// Full-text search and R-trees read these.
+const PRAGMAS_OF_MODULES: &[&str] = &["data_version", "page_size"];
+/// These are stored in the database, so they reach all members.
+const STORED_PRAGMAS: &[&str] = &["application_id", "user_version"];
+/// Files with a schema often set these, which the member chooses itself.
+const IGNORED_PRAGMAS: &[&str] = &[
+    "busy_timeout",
+    "defer_foreign_keys",
+    "foreign_key_check",
+    "foreign_keys",
+    "journal_mode",
+    "synchronous",
+];
+
+/// The author of the statement that is running.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Author {
+    #[default]
+    Query,
+    Command,
+    Migration,
+    Library,
+}
+
+/// Judges a part of a statement. The error tells the programmer why it is refused.
+pub(crate) fn judge(
+    author: Author,
+    context: &AuthContext<'_>,
+) -> Result<Authorization, &'static str> {
+    let is_migration = author == Author::Migration;
+    match context.action {
+        _ if author == Author::Library => Ok(Allow),
+        Analyze { table_name } if is_own(table_name) => Ok(Ignore),
+        action if table_of(action).is_some_and(is_own) => {
+            Err("the tables whose names begin with _driftless belong to the library")
+        }
+        Read { table_name: "dbstat", .. } => Err("dbstat differs between the members"),
+        Select
+        | Read { .. }
+        | Insert { .. }
+        | Update { .. }
+        | Delete { .. }
+        | Function { .. }
+        | Recursive => Ok(Allow),
+
+        Transaction { operation }
+            if is_migration && operation != TransactionOperation::Rollback =>
+        {
+            Ok(Ignore)
+        }
+        Transaction { .. } | Savepoint { .. } => {
+            Err("the member controls the transaction: return an error to undo the command")
+        }
+        Attach { .. } | Detach { .. } => Err("only the member's own database is replicated"),
+        Pragma { pragma_name, pragma_value } => {
+            let is_in =
+                |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(pragma_name));
+            let is_read = pragma_value.is_none();
+            match () {
+                () if is_in(DESCRIBING_PRAGMAS) || is_in(PRAGMAS_OF_MODULES) && is_read => {
+                    Ok(Allow)
+                }
+                () if is_in(STORED_PRAGMAS) && (is_read || is_migration) => Ok(Allow),
+                // `ALTER TABLE` checks the rows with it.
+                () if is_migration && is_in(&["quick_check"]) => Ok(Allow),
+                () if is_migration && is_in(IGNORED_PRAGMAS) => Ok(Ignore),
+                () => Err("this PRAGMA could differ between the members"),
+            }
+        }
+
+        CreateTempTable { .. }
+        | CreateTempIndex { .. }
+        | CreateTempTrigger { .. }
+        | CreateTempView { .. } => Err(TEMPORARY),
+        CreateTable { .. } | CreateView { .. } | CreateTrigger { .. } | CreateVtable { .. }
+            if context.database_name == Some("temp") =>
+        {
+            Err(TEMPORARY)
+        }
+        _ if is_migration => Ok(Allow),
+        _ => Err("only the entries of SCHEMA may change the schema"),
+    }
+}
+
+const TEMPORARY: &str = "a restart would lose what is temporary: use WITH, or an ordinary table";
+
+fn is_own(table: &str) -> bool {
+    table.get(..OWN_TABLES.len()).is_some_and(|start| start.eq_ignore_ascii_case(OWN_TABLES))
+}
+
+fn table_of(action: AuthAction<'_>) -> Option<&str> {
+    match action {
+        Read { table_name, .. }
+        | Insert { table_name }
+        | Update { table_name, .. }
+        | Delete { table_name }
+        | CreateTable { table_name }
+        | CreateIndex { table_name, .. }
+        | CreateTrigger { table_name, .. }
+        | AlterTable { table_name, .. }
+        | DropTable { table_name } => Some(table_name),
+        _ => None,
+    }
+}

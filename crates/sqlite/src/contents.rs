@@ -1,0 +1,130 @@
+//! The bytes by which members compare their databases: the schema, and the rows of each table in the order of their keys.
+//! The files themselves differ, because the members cut the log into different batches.
+
+use crate::schema::{OF_APPLICATION, texts};
+use crate::sql::Trouble;
+use crate::views::View;
+use driftless_machine::Snapshot;
+use rusqlite::types::ValueRef;
+use rusqlite::{Connection, Result};
+use std::hash::{BuildHasher, Hasher, RandomState};
+use std::sync::mpsc;
+use std::{io, thread};
+use twox_hash::XxHash64;
+
+const PIECE_BYTES: usize = 256 << 10;
+
+/// The statements that read the rows. Of a full-text index, only the texts are compared.
+const SELECT_EACH_TABLE: &str = "
+    SELECT format(iif(wr, 'SELECT * FROM \"%w\" NOT INDEXED', 'SELECT _rowid_, * FROM \"%w\" NOT INDEXED'), name)
+    FROM pragma_table_list
+    WHERE schema = 'main' AND name NOT GLOB '_driftless*' AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
+        AND (type = 'table' OR type = 'shadow' AND name GLOB '*_content')
+    ORDER BY name";
+
+/// A hash of the contents.
+pub(crate) fn fingerprint(connection: &Connection) -> Result<u64> {
+    let mut hasher = XxHash64::with_seed(0);
+    encode(connection, &mut |piece| {
+        hasher.write(&piece);
+        true
+    })?;
+    Ok(hasher.finish())
+}
+
+/// Passes the contents to `take` in pieces, until it returns false.
+fn encode(connection: &Connection, take: &mut dyn FnMut(Vec<u8>) -> bool) -> Result<()> {
+    let schema = format!(
+        "SELECT type, name, sql FROM sqlite_schema s WHERE {OF_APPLICATION} ORDER BY type, name"
+    );
+    let mut piece = Vec::new();
+    for text in [schema].into_iter().chain(texts(connection, SELECT_EACH_TABLE)?) {
+        piece.extend(text.as_bytes());
+        let mut statement = connection.prepare(&text)?;
+        let columns = statement.column_count();
+        let mut rows = statement.query([])?;
+        while let Some(row) = rows.next()? {
+            for column in 0..columns {
+                put(row.get_ref(column)?, &mut piece);
+            }
+            if piece.len() >= PIECE_BYTES
+                && !take(std::mem::replace(&mut piece, Vec::with_capacity(2 * PIECE_BYTES)))
+            {
+                return Ok(());
+            }
+        }
+    }
+    // An empty piece means the end.
+    piece.push(0);
+    take(piece);
+    Ok(())
+}
+
+fn put(value: ValueRef<'_>, out: &mut Vec<u8>) {
+    let (kind, number, bytes): (u8, u64, &[u8]) = match value {
+        ValueRef::Null => (0, 0, &[]),
+        ValueRef::Integer(number) => (1, number as u64, &[]),
+        ValueRef::Real(number) => (2, number.to_bits(), &[]),
+        ValueRef::Text(bytes) => (3, bytes.len() as u64, bytes),
+        ValueRef::Blob(bytes) => (4, bytes.len() as u64, bytes),
+    };
+    out.push(kind);
+    out.extend_from_slice(&number.to_le_bytes());
+    out.extend_from_slice(bytes);
+}
+
+/// The contents of a view. A thread keeps the statement open between two reads, and works only during a read, so that
+/// the member can limit its share of the time.
+pub(crate) struct Contents {
+    /// `None` once the thread has it.
+    view: Option<View>,
+    thread: Option<Reading>,
+}
+
+struct Reading {
+    requests: mpsc::Sender<()>,
+    pieces: mpsc::Receiver<io::Result<Vec<u8>>>,
+}
+
+impl Contents {
+    pub(crate) fn of(view: View) -> Self {
+        Self { view: Some(view), thread: None }
+    }
+}
+
+impl Snapshot for Contents {
+    fn read_chunk(&mut self, _: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        if let Some(view) = self.view.take() {
+            let ((requests, requested), (sender, pieces)) = (mpsc::channel(), mpsc::channel());
+            thread::Builder::new()
+                .name("sqlite-compare".into())
+                .spawn(move || read(view, &requested, &sender))?;
+            self.thread = Some(Reading { requests, pieces });
+        }
+        let Reading { requests, pieces } =
+            self.thread.as_ref().ok_or_else(|| io::Error::other("it has no thread"))?;
+        let _ = requests.send(());
+        out.append(&mut pieces.recv().map_err(|_| io::Error::other("its thread has ended"))??);
+        Ok(())
+    }
+}
+
+fn read(view: View, requested: &mpsc::Receiver<()>, pieces: &mpsc::Sender<io::Result<Vec<u8>>>) {
+    let mut take = |piece| pieces.send(Ok(piece)).is_ok() && requested.recv().is_ok();
+    let _ = requested.recv();
+    let encoded = view.sql().own(|connection| encode(connection, &mut take));
+
+    let end = match (encoded, view.sql().take_trouble()) {
+        (Ok(()), _) => Ok(Vec::new()),
+        // This member then differs from all others, and gets their state without a restart.
+        (Err(_), Some(Trouble::Damage(why))) => {
+            log::error!("{} is damaged: {why}", view.files().database().display());
+            take(RandomState::new().hash_one(why).to_le_bytes().into());
+            Ok(Vec::new())
+        }
+        (Err(error), _) => Err(io::Error::other(error)),
+    };
+    // The member may replace the files as soon as it has the end.
+    drop(view);
+    let _ = pieces.send(end);
+}

@@ -1,0 +1,169 @@
+//! The folder with a member's database.
+
+use parking_lot::Mutex;
+use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
+use rusqlite::{Connection, OpenFlags};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use tempfile::TempDir;
+
+const DATABASE: &str = "database.sqlite";
+/// A snapshot that is being stored.
+const RECEIVED: &str = "received.sqlite";
+/// An empty file. It says that the database must be set aside at the next start.
+const DAMAGE_MARK: &str = "is-damaged";
+const SET_ASIDE: &str = "damaged.sqlite";
+
+/// What survives a power cut.
+pub(crate) enum Durability {
+    /// All that was synced.
+    Real,
+    /// Nothing: the member keeps snapshots instead.
+    None,
+    /// The database, and at least this many bytes of its WAL, which is never checkpointed.
+    Simulated(AtomicU64),
+}
+
+pub(crate) struct Files {
+    directory: PathBuf,
+    pub(crate) durability: Durability,
+    /// Why this process must not use the database any more. A sync that has failed could succeed at a second attempt,
+    /// although the data is lost.
+    failure: Mutex<Option<String>>,
+    _temporary: Option<TempDir>,
+}
+
+impl Files {
+    pub(crate) fn in_directory(directory: &Path) -> io::Result<Arc<Self>> {
+        fs::create_dir_all(directory)?;
+        directory.parent().map_or(Ok(()), sync_directory)?;
+        let (directory, failure) = (directory.to_owned(), Mutex::default());
+        Ok(Arc::new(Self { directory, durability: Durability::Real, failure, _temporary: None }))
+    }
+
+    pub(crate) fn temporary(durability: Durability) -> io::Result<Arc<Self>> {
+        let temporary = TempDir::with_prefix("driftless-")?;
+        let (directory, failure) = (temporary.path().to_owned(), Mutex::default());
+        Ok(Arc::new(Self { directory, durability, failure, _temporary: Some(temporary) }))
+    }
+
+    pub(crate) fn is_real(&self) -> bool {
+        matches!(self.durability, Durability::Real)
+    }
+
+    pub(crate) fn database(&self) -> PathBuf {
+        self.directory.join(DATABASE)
+    }
+
+    pub(crate) fn wal(&self) -> PathBuf {
+        with_suffix(&self.database(), "-wal")
+    }
+
+    pub(crate) fn received(&self) -> PathBuf {
+        self.directory.join(RECEIVED)
+    }
+
+    /// Opens a connection that leaves the files as they are when it closes. Their names may have a new content by then.
+    pub(crate) fn connect(&self, flags: OpenFlags) -> rusqlite::Result<Connection> {
+        let connection =
+            Connection::open_with_flags(self.database(), flags | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+        connection.set_db_config(SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+        // With `NORMAL`, only checkpoints sync, and a power cut loses only whole commits.
+        connection.pragma_update(
+            None,
+            "synchronous",
+            if self.is_real() { "NORMAL" } else { "OFF" },
+        )?;
+        Ok(connection)
+    }
+
+    /// Makes all commits so far durable. Those that have left the WAL were synced by their checkpoint.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        self.check().map_err(io::Error::other)?;
+        let wal = File::options().write(true).open(self.wal())?;
+        match &self.durability {
+            Durability::Real => wal
+                .sync_data()
+                .and_then(|()| self.sync_names())
+                .inspect_err(|error| self.fail(error))?,
+            Durability::None => {}
+            Durability::Simulated(synced) => synced.store(wal.metadata()?.len(), Relaxed),
+        }
+        Ok(())
+    }
+
+    pub(crate) fn fail(&self, why: impl std::fmt::Display) {
+        self.failure.lock().get_or_insert_with(|| why.to_string());
+    }
+
+    pub(crate) fn check(&self) -> Result<(), String> {
+        self.failure.lock().clone().map_or(Ok(()), Err)
+    }
+
+    /// Without the mark, the next process finds the damage again.
+    pub(crate) fn mark_as_damaged(&self) {
+        let _ = File::create(self.directory.join(DAMAGE_MARK));
+    }
+
+    pub(crate) fn is_marked_as_damaged(&self) -> bool {
+        self.directory.join(DAMAGE_MARK).exists()
+    }
+
+    /// Keeps the closed database under another name, which it returns. It may be the only copy of some rows.
+    pub(crate) fn set_aside(&self) -> io::Result<PathBuf> {
+        let aside = self.directory.join(SET_ASIDE);
+        if self.database().exists() {
+            remove(&with_suffix(&aside, "-wal"))?;
+            fs::rename(self.database(), &aside)?;
+        }
+        if self.wal().exists() {
+            fs::rename(self.wal(), with_suffix(&aside, "-wal"))?;
+        }
+        self.remove_database().map(|()| aside)
+    }
+
+    /// Removes the closed database. It goes first, because it may be inconsistent without its WAL.
+    pub(crate) fn remove_database(&self) -> io::Result<()> {
+        remove(&self.database())?;
+        self.sync_names()?;
+        remove(&self.wal())?;
+        remove(&with_suffix(&self.database(), "-shm"))?;
+        remove(&self.directory.join(DAMAGE_MARK))?;
+        if let Durability::Simulated(synced) = &self.durability {
+            synced.store(0, Relaxed);
+        }
+        self.sync_names()
+    }
+
+    /// Replaces the closed database with the received one.
+    pub(crate) fn install(&self) -> io::Result<()> {
+        self.remove_database()?;
+        fs::rename(self.received(), self.database())?;
+        self.sync_names()
+    }
+
+    fn sync_names(&self) -> io::Result<()> {
+        if self.is_real() { sync_directory(&self.directory) } else { Ok(()) }
+    }
+}
+
+pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    name.into()
+}
+
+pub(crate) fn remove(path: &Path) -> io::Result<()> {
+    match fs::remove_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
+/// Windows cannot open a directory as a file.
+fn sync_directory(directory: &Path) -> io::Result<()> {
+    if cfg!(unix) { File::open(directory)?.sync_all() } else { Ok(()) }
+}

@@ -1,0 +1,145 @@
+//! The library's tables, and the migrations of the application's schema.
+
+use crate::authorizer::Author;
+use crate::sql::Sql;
+use driftless_typed::{Conditions, next_random};
+use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
+use rusqlite::{Connection, OptionalExtension, Result};
+use std::collections::BTreeSet;
+
+/// `_driftless` has the rows of `driftless-typed`, and `_driftless_schema` the migrations that have run.
+pub(crate) const CREATE_OWN_TABLES: &str = "
+    CREATE TABLE IF NOT EXISTS _driftless (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
+    CREATE TABLE IF NOT EXISTS _driftless_schema (version INTEGER PRIMARY KEY, sql TEXT NOT NULL);";
+
+/// The condition for the objects of the application in `sqlite_schema`.
+pub(crate) const OF_APPLICATION: &str =
+    "tbl_name NOT GLOB '_driftless*' AND s.name NOT GLOB 'sqlite_*'";
+
+/// Whether a member has created or adopted this database.
+pub(crate) fn has_own_tables(connection: &Connection) -> Result<bool> {
+    connection.table_exists(None, "_driftless_schema")
+}
+
+pub(crate) fn record_migration(connection: &Connection, version: u32, text: &str) -> Result<()> {
+    connection.execute("INSERT INTO _driftless_schema VALUES (?, ?)", (version, text)).map(drop)
+}
+
+/// The migrations that have run.
+pub(crate) fn history(connection: &Connection) -> Result<Vec<String>> {
+    texts(connection, "SELECT sql FROM _driftless_schema ORDER BY version")
+}
+
+/// Returns the version of a database with this history, unless `schema` would not have led to it.
+pub(crate) fn version_of(history: &[String], schema: &[&str]) -> Result<Option<u32>, String> {
+    let version = history.len().checked_sub(1);
+    if let Some(version) = version.filter(|version| *version >= schema.len()) {
+        return Err(format!(
+            "the database needs version {version} of the program, and this is version {}: upgrade this member",
+            schema.len() - 1
+        ));
+    }
+
+    let is_same = |stored: &str, own: &str| stored.split_whitespace().eq(own.split_whitespace());
+    if let Some(changed) =
+        history.iter().zip(schema).position(|(stored, own)| !is_same(stored, own))
+    {
+        return Err(format!(
+            "entry {changed} of `SCHEMA` has changed since it ran, and it will not run again: append a new entry for \
+             the change, and restore this text:\n{}",
+            history[changed]
+        ));
+    }
+    Ok(version.map(|version| version as u32))
+}
+
+/// Runs the entries of `schema` that the database lacks, up to `version`.
+pub(crate) fn migrate(
+    sql: &mut Sql,
+    schema: &[&str],
+    version: u32,
+    mut conditions: Conditions,
+) -> Result<(), String> {
+    for next in sql.version.map_or(0, |done| done + 1)..=version {
+        conditions.seed = next_random(&mut conditions.seed);
+        run_migration(sql, next, schema[next as usize], conditions).map_err(|why| {
+            format!("entry {next} of `SCHEMA` has failed ({why}), and has changed nothing: correct it, and start the member again")
+        })?;
+        sql.version = Some(next);
+    }
+    Ok(())
+}
+
+/// Foreign keys are checked only at the end. Otherwise, replacing a table would delete the rows that refer to it.
+fn run_migration(
+    sql: &Sql,
+    version: u32,
+    text: &str,
+    conditions: Conditions,
+) -> crate::error::Result<()> {
+    sql.own(|connection| record_migration(connection, version, text))?;
+    if text.trim().is_empty() {
+        return Ok(());
+    }
+
+    sql.own(|connection| connection.set_db_config(SQLITE_DBCONFIG_ENABLE_FKEY, false))?;
+    let migrated = sql.write(Author::Migration, conditions, |connection| {
+        Ok(connection.execute_batch(text).map_err(|error| sql.note(error))?)
+    });
+    sql.own(|connection| connection.set_db_config(SQLITE_DBCONFIG_ENABLE_FKEY, true))?;
+    migrated?;
+
+    // SQLite refuses this only with its own functions for dates.
+    let with_time = "SELECT name FROM sqlite_schema WHERE type = 'index' AND sql LIKE '%(''now''%'";
+    if let Some(index) = sql.own(|connection| texts(connection, with_time))?.first() {
+        return Err(format!("the index {index} depends on the current time").into());
+    }
+    match sql.own(|connection| broken_reference(connection, None))? {
+        Some(why) => Err(why.into()),
+        None => Ok(()),
+    }
+}
+
+/// A database in memory with the whole schema. So a member with a wrong migration never reports its version.
+pub(crate) fn rehearse(schema: &[&str]) -> Result<Sql, String> {
+    let create = || {
+        let sql = Sql::writing(Connection::open_in_memory()?)?;
+        sql.own(|connection| connection.execute_batch(CREATE_OWN_TABLES)).map(|()| sql)
+    };
+    let mut sql = create().map_err(|error| error.to_string())?;
+    migrate(&mut sql, schema, schema.len() as u32 - 1, Conditions::default())?;
+    Ok(sql)
+}
+
+/// Describes a row of `table`, or of any table, that violates a foreign key.
+pub(crate) fn broken_reference(
+    connection: &Connection,
+    table: Option<&str>,
+) -> Result<Option<String>> {
+    let statement = "/* own */ SELECT format('FOREIGN KEY constraint failed: a row of %s refers to no row of %s', \
+                     \"table\", parent) FROM pragma_foreign_key_check(?)";
+    connection.prepare_cached(statement)?.query_row([table], |row| row.get(0)).optional()
+}
+
+/// The tables that may have a foreign key that SQLite checks only at the commit.
+pub(crate) fn tables_with_deferred_keys(connection: &Connection) -> Result<Vec<String>> {
+    texts(
+        connection,
+        "SELECT name FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%INITIALLY%DEFERRED%'",
+    )
+}
+
+/// The tables, columns, indexes, views and triggers of the application.
+pub(crate) fn parts(connection: &Connection) -> Result<BTreeSet<String>> {
+    let statement = format!(
+        "SELECT lower(type || ' ' || name) FROM sqlite_schema s WHERE {OF_APPLICATION}
+         UNION ALL
+         SELECT lower('column ' || s.name || '.' || c.name) FROM sqlite_schema s, pragma_table_xinfo(s.name) c
+         WHERE s.type = 'table' AND {OF_APPLICATION}"
+    );
+    texts(connection, &statement).map(BTreeSet::from_iter)
+}
+
+pub(crate) fn texts(connection: &Connection, statement: &str) -> Result<Vec<String>> {
+    connection.prepare(statement)?.query_map([], |row| row.get(0))?.collect()
+}

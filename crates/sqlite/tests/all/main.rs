@@ -1,0 +1,7 @@
+//! The tests of applications in SQLite. `examples/bank` has those with processes.
+
+mod commands;
+mod files;
+mod migrations;
+mod simulated;
+mod support;

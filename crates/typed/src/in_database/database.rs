@@ -1,0 +1,100 @@
+//! The boundary between the library and a database.
+
+use crate::backend::TestDisk;
+use crate::backend_types::{BackendTypes, Outcome};
+use crate::context::Context;
+use driftless_machine::Snapshot;
+use std::io::{self, Read};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Makes all commits so far durable, on any thread.
+pub type Syncer = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
+
+/// Gets the key and the value of a row of the library.
+pub type VisitRow<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), String> + 'a;
+
+/// The inputs of a command or a migration that are the same on all members.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Conditions {
+    /// The number of the call of `apply`.
+    pub step: u64,
+    /// The start of its random numbers: see [`next_random`](crate::next_random).
+    pub seed: u64,
+    /// The agreed wall clock.
+    pub since_epoch: Duration,
+}
+
+/// A [`Backend`](crate::Backend) in a database with transactions, and with one table for the rows of the library.
+///
+/// An error says why this member cannot continue. After an error in a transaction, [`Database::abort`] follows.
+pub trait Database: BackendTypes {
+    /// The disk of a member in a simulation.
+    type TestDisk: TestDisk<Self>;
+
+    /// A value without files. Its reads fail.
+    fn closed() -> Self;
+
+    /// Opens or creates the files. Without a directory, they are temporary, and cannot be synced.
+    fn open(&mut self, directory: Option<&Path>) -> Result<Option<Syncer>, String>;
+
+    /// Replaces the database with an empty one.
+    fn clear(&mut self) -> Result<(), String>;
+
+    /// The content is damaged. The next start replaces it.
+    fn mark_as_damaged(&self);
+
+    /// Visits the rows of the library, ordered by their keys.
+    fn rows(&self, visit: &mut VisitRow<'_>) -> Result<(), String>;
+
+    /// Whether the first migration has run.
+    fn has_schema(&self) -> bool;
+
+    /// Begins the transaction of a batch.
+    fn begin(&mut self) -> Result<(), String>;
+
+    /// Runs the migrations up to `version` that have not run yet.
+    fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), String>;
+
+    /// Calls the application. A command with an error leaves the database as it was.
+    fn execute(
+        &mut self,
+        command: Self::Command,
+        context: &mut Context<'_, Self>,
+        conditions: Conditions,
+    ) -> Result<Outcome<Self>, String>;
+
+    /// Writes a row of the library, or deletes it if it has no value.
+    fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), String>;
+
+    /// Commits the batch, without a sync.
+    fn commit(&mut self) -> Result<(), String>;
+
+    /// Undoes the batch. Returns whether another attempt at it can succeed.
+    fn abort(&mut self) -> bool;
+
+    /// The state as of now, for reads while further batches are applied. `None`: they must use `self`.
+    fn view(&self) -> Option<Self>;
+
+    /// Fails if a read has met a failure of this machine.
+    fn check_read(&self) -> Result<(), String>;
+
+    /// Freezes all of the database.
+    fn snapshot(&self) -> Result<Box<dyn Snapshot>, String>;
+
+    /// Freezes the application's data, as bytes that are equal if the data is.
+    fn data_to_compare(&self) -> Result<Box<dyn Snapshot>, String>;
+
+    /// A hash of the application's data, also within a transaction.
+    fn fingerprint(&self) -> Result<u64, String>;
+
+    /// Stores a snapshot beside the database, without the library's row `dropped`.
+    fn receive(&self, snapshot: &mut dyn Read, dropped: &[u8]) -> Result<(), String>;
+
+    /// Replaces the database with the received one. After a crash in between, it may be empty.
+    fn install(&mut self) -> Result<(), String>;
+
+    /// Checks that [`Database::receive`] accepts the content of `file`.
+    fn check_file(file: &Path) -> Result<(), String>;
+}

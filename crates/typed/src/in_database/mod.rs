@@ -1,0 +1,226 @@
+//! The store of an application in a database (ADR 18).
+//!
+//! Sessions and timers stay in memory, and note their changes. One transaction for each batch writes the effects of the
+//! commands, these changes and the position.
+
+pub(crate) mod database;
+mod stored_rows;
+
+use crate::agenda::Agenda;
+use crate::backend::{Purpose, Store, Work};
+use crate::backend_types::Outcome;
+use crate::context::Context;
+use crate::encoding::fingerprint;
+use crate::replica::{Execute, Output, Replica};
+use crate::rows::Key;
+use crate::state::State;
+use crate::stored::needs_newer_program;
+use database::{Conditions, Database, Syncer};
+use driftless_machine::{Durable, Failure, Snapshot, SyncJob};
+use std::io::{self, Read};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+use stored_rows::{load, save};
+
+/// The [`Backend::Store`](crate::Backend) of a [`Database`].
+pub struct InDatabase<A: Database> {
+    /// Set while the database is open.
+    state: Option<Arc<State<A>>>,
+    syncer: Option<Syncer>,
+}
+
+impl<A: Database> Default for InDatabase<A> {
+    fn default() -> Self {
+        Self { state: None, syncer: None }
+    }
+}
+
+/// Readers outlive their member, but its files must be free for the next one.
+impl<A: Database> Drop for InDatabase<A> {
+    fn drop(&mut self) {
+        if let Some(state) = &self.state
+            && let mut replica = state.replica.write()
+            && replica.is_ok()
+        {
+            *replica = Err("the member has stopped".into());
+        }
+    }
+}
+
+impl<A: Database> Execute<A> for InDatabase<A> {
+    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), String> {
+        if !state.is_empty() {
+            return Err(
+                "the cluster keeps its state in a struct: run the program that has begun it".into(),
+            );
+        }
+        if writer > A::RULES.version {
+            return Err(needs_newer_program("first schema", writer, A::RULES.version));
+        }
+        replica.version = replica.version.max(writer);
+        migrate(replica)
+    }
+
+    fn execute(
+        app: &mut A,
+        command: A::Command,
+        context: &mut Context<'_, A>,
+    ) -> Result<Outcome<A>, String> {
+        let savepoint = context.agenda.savepoint();
+        let earlier_events = context.held.as_ref().map_or(0, |events| events.len());
+        let conditions = conditions(context.agenda, context.step);
+        let outcome = app.execute(command, context, conditions)?;
+        if outcome.is_err() {
+            context.agenda.roll_back(savepoint);
+            context.held.iter_mut().for_each(|events| events.truncate(earlier_events));
+            context.inspected.iter_mut().for_each(Vec::clear);
+        }
+        Ok(outcome)
+    }
+
+    fn fingerprint(app: &A) -> Result<u64, String> {
+        app.fingerprint()
+    }
+
+    /// Each commit checks the timers that it stores.
+    fn check_stored(_: &Replica<A>) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+impl<A: Database> Store<A> for InDatabase<A> {
+    type TestDisk = A::TestDisk;
+
+    fn empty() -> A {
+        A::closed()
+    }
+
+    /// The version of its writer is all that the first entry needs.
+    fn initial_state(_: &A) -> Option<Vec<u8>> {
+        Some(Vec::new())
+    }
+
+    fn view(app: &A) -> Option<A> {
+        app.view()
+    }
+
+    fn check_read(app: &A) -> Result<(), String> {
+        app.check_read()
+    }
+
+    fn check_database(file: &Path) -> Result<(), String> {
+        A::check_file(file)
+    }
+
+    fn open(&mut self, state: &Arc<State<A>>, directory: Option<&Path>) -> Result<Durable, String> {
+        self.state = Some(state.clone());
+        change(state, |replica| {
+            self.syncer = replica.app.open(directory)?;
+            if let Some(durable) = load(replica)? {
+                return Ok(durable);
+            }
+
+            // Data without a position is left by a restore, which the member will repeat.
+            replica.app.clear()?;
+            load(replica).map(Option::unwrap_or_default)
+        })
+    }
+
+    fn sync_job(&self) -> Option<SyncJob> {
+        self.syncer.clone().map(|sync| Box::new(move || sync()) as SyncJob)
+    }
+
+    fn apply(
+        &mut self,
+        replica: &mut Replica<A>,
+        work: Work<'_>,
+        output: &mut Output<'_, A>,
+    ) -> Result<(), Failure> {
+        while let Err(failure) = apply_once(replica, &work, output) {
+            if !replica.app.abort() {
+                return Err(failure);
+            }
+            load(replica).map_err(of_batch)?;
+        }
+        Ok(())
+    }
+
+    fn freeze(&mut self, state: &Arc<State<A>>, purpose: Purpose) -> Box<dyn Snapshot> {
+        let frozen = state.read(|Replica { app, steps, agenda, .. }| match purpose {
+            Purpose::Snapshot => Ok((Vec::new(), app.snapshot()?)),
+            Purpose::Comparison => {
+                Ok((fingerprint(&(steps, agenda))?.to_le_bytes().to_vec(), app.data_to_compare()?))
+            }
+        });
+        Box::new(Frozen(frozen.unwrap_or_else(|error| Err(error.to_string()))))
+    }
+
+    fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), String> {
+        // The position belongs to the sender's log, and only the next batch brings one for this member.
+        let received = state.read(|replica| replica.app.receive(snapshot, &Key::Position.encode()));
+        received.map_err(|error| error.to_string())??;
+        change(state, |replica| {
+            replica.app.install()?;
+            load(replica).map(drop)
+        })
+    }
+}
+
+fn apply_once<A: Database>(
+    replica: &mut Replica<A>,
+    Work { batch, version, ticks, .. }: &Work<'_>,
+    output: &mut Output<'_, A>,
+) -> Result<(), Failure> {
+    output.begin_transaction();
+    replica.app.begin().map_err(of_batch)?;
+
+    // An agreement begins a batch, so all members migrate at the same entry.
+    replica.version = replica.version.max(*version);
+    if replica.has_begun {
+        migrate(replica).map_err(of_batch)?;
+    }
+    replica.apply::<InDatabase<A>>(*version, ticks, batch.commands, output)?;
+
+    let durable = Durable { position: batch.through, sidecar: (batch.sidecar)(&output.replies) };
+    save(replica, &durable).map_err(of_batch)?;
+    replica.app.commit().map_err(of_batch)
+}
+
+fn migrate<A: Database>(replica: &mut Replica<A>) -> Result<(), String> {
+    // No command has this number, so none gets the same random numbers.
+    replica.app.migrate(replica.version, conditions(&replica.agenda, !replica.steps))
+}
+
+fn conditions<C>(agenda: &Agenda<C>, step: u64) -> Conditions {
+    Conditions {
+        step,
+        seed: agenda.seed_of(step),
+        since_epoch: Duration::from_micros(agenda.stamp()),
+    }
+}
+
+fn of_batch(why: String) -> Failure {
+    Failure { command: None, why }
+}
+
+/// Replaces the content of the replica. After an error, nobody can read it.
+fn change<A: Database, T>(
+    state: &State<A>,
+    change: impl FnOnce(&mut Replica<A>) -> Result<T, String>,
+) -> Result<T, String> {
+    let mut locked = state.replica.write();
+    let changed = change(locked.as_mut().map_err(|why| why.clone())?);
+    changed.inspect_err(|why| *locked = Err(why.clone()))
+}
+
+/// The bytes of the library, and then those of the database.
+struct Frozen(Result<(Vec<u8>, Box<dyn Snapshot>), String>);
+
+impl Snapshot for Frozen {
+    fn read_chunk(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        let (first, rest) = self.0.as_mut().map_err(|why| io::Error::other(why.clone()))?;
+        out.append(first);
+        rest.read_chunk(bytes_max, out)
+    }
+}

@@ -1,0 +1,100 @@
+//! Writes the library's part of a replica to the rows of a database, and reads it back.
+
+use super::database::Database;
+use crate::agenda::{Agenda, Clock};
+use crate::encoding::{decode_strictly, encode, encode_checked};
+use crate::entry::{ClientAddress, FORMAT};
+use crate::replica::Replica;
+use crate::rows::Key;
+use crate::sessions::{Counters, Sessions};
+use crate::stored::{Stored, decode, foreign};
+use bytes::{Buf, BufMut, Bytes};
+use driftless_machine::{AppliedPosition, Durable};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+#[derive(Default, Serialize, Deserialize)]
+struct Head {
+    version: u32,
+    steps: u64,
+    clock: Clock,
+    sessions: Counters,
+    addresses: BTreeMap<u64, ClientAddress>,
+}
+
+/// Writes what a batch has changed, and its position.
+pub(super) fn save<A: Database>(replica: &mut Replica<A>, durable: &Durable) -> Result<(), String> {
+    let Replica { version, steps, agenda, sessions, addresses, app, .. } = replica;
+    let put = &mut |key: Key, value: Option<&[u8]>| app.put(&key.encode(), value);
+    sessions.put_changes(put)?;
+    agenda.put_changes(encode_timer::<A>, put)?;
+
+    let head = Head {
+        version: *version,
+        steps: *steps,
+        clock: agenda.clock(),
+        sessions: sessions.counters(),
+        addresses: addresses.clone(),
+    };
+    let mut value = vec![FORMAT];
+    encode(&head, &mut value)?;
+    put(Key::Head, Some(&value))?;
+
+    value.clear();
+    value.put_u64_le(durable.position.term);
+    value.put_u64_le(durable.position.index);
+    value.put_slice(&durable.sidecar);
+    put(Key::Position, Some(&value))
+}
+
+fn encode_timer<A: Database>(command: &A::Command) -> Result<Vec<u8>, String> {
+    let mut value = A::RULES.version.to_le_bytes().to_vec();
+    encode_checked(command, &mut value).map_err(|why| {
+        format!(
+            "the command of a timer cannot be stored: {why}; fix its type or its serde attributes"
+        )
+    })?;
+    Ok(value)
+}
+
+/// Replaces the library's part of `replica` with the stored one. Returns the position, if the database has one.
+pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Option<Durable>, String> {
+    let mut head = Head::default();
+    let (mut agenda, mut sessions) =
+        (Agenda::in_rows(head.clock), Sessions::in_rows(&head.sessions));
+    let mut durable = None;
+    let damaged = || {
+        replica.app.mark_as_damaged();
+        "the sessions or timers in the database are damaged: restart this member, which then gets the \
+         data from the others"
+            .to_owned()
+    };
+    replica.app.rows(&mut |key, mut value| {
+        match Key::decode(key).ok_or_else(damaged)? {
+            Key::Head => {
+                let encoded = value.strip_prefix(&[FORMAT]).ok_or_else(|| foreign("database"))?;
+                head = decode_strictly(encoded).map_err(|_| damaged())?;
+                (agenda, sessions) =
+                    (Agenda::in_rows(head.clock), Sessions::in_rows(&head.sessions));
+            }
+            Key::Position => {
+                let mut number = || value.try_get_u64_le().map_err(|_| damaged());
+                let position = AppliedPosition { term: number()?, index: number()? };
+                durable = Some(Durable { position, sidecar: Bytes::copy_from_slice(value) });
+            }
+            Key::Timer(due_us, number) => {
+                let writer = value.try_get_u32_le().map_err(|_| damaged())?;
+                agenda.add_row(due_us, number, decode::<A, _>(Stored::Timer, value, writer)?);
+            }
+            key @ (Key::Session(_) | Key::Record(_)) => {
+                sessions.add_row(key, value).ok_or_else(damaged)?;
+            }
+        }
+        Ok(())
+    })?;
+
+    (replica.version, replica.has_begun, replica.steps) =
+        (head.version, replica.app.has_schema(), head.steps);
+    (replica.agenda, replica.sessions, replica.addresses) = (agenda, sessions, head.addresses);
+    Ok(durable)
+}

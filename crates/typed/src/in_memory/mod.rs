@@ -1,0 +1,138 @@
+//! The store of an [`App`]: its state is a struct, and each snapshot encodes all of it.
+
+mod checks;
+mod frozen;
+mod snapshots;
+
+use crate::app::App;
+use crate::backend::{Backend, Purpose, Store, TestDisk, Work};
+use crate::backend_types::Outcome;
+use crate::context::Context;
+use crate::encoding::{encode_checked, fingerprint, summarize};
+use crate::panics::catching;
+use crate::replica::{Execute, Output, Replica};
+use crate::state::State;
+use crate::stored::{Stored, decode};
+use checks::Checks;
+use driftless_machine::{Failure, Snapshot};
+use frozen::{Freeze, MakeCopy};
+use snapshots::unstorable;
+use std::io::Read;
+use std::sync::{Arc, Weak};
+
+impl<A: App> Backend for A {
+    type Store = InMemory<A>;
+}
+
+pub struct InMemory<A: App> {
+    /// The requests for the current state.
+    freezes: Vec<Weak<Freeze<A>>>,
+    pub(crate) make_copy: Option<MakeCopy<A>>,
+    checks: Option<Box<Checks<A>>>,
+}
+
+impl<A: App> Default for InMemory<A> {
+    fn default() -> Self {
+        Self { freezes: Vec::new(), make_copy: None, checks: None }
+    }
+}
+
+impl<A: App> Execute<A> for InMemory<A> {
+    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), String> {
+        let app = decode::<A, A>(Stored::InitialState, state, writer)?;
+        // `Default` may have set fields that are not serialized.
+        if summarize(&app) != summarize(&replica.app) {
+            replica.app = app;
+            replica.app.after_restore();
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn execute(
+        app: &mut A,
+        command: A::Command,
+        context: &mut Context<'_, A>,
+    ) -> Result<Outcome<A>, String> {
+        Ok(Ok(app.apply(command, context)))
+    }
+
+    fn fingerprint(app: &A) -> Result<u64, String> {
+        fingerprint(app)
+    }
+
+    fn check_stored(replica: &Replica<A>) -> Result<(), String> {
+        let encoded = replica.encode(0);
+        let decoded = encoded.and_then(|(bytes, it)| Replica::<A>::decode_again(&bytes, it));
+        decoded.map(drop).map_err(|why| unstorable::<A>(&why))
+    }
+}
+
+impl<A: App> Store<A> for InMemory<A> {
+    type TestDisk = NoDisk;
+
+    fn empty() -> A {
+        A::default()
+    }
+
+    /// A state that cannot be stored is reported with each attempt at a snapshot.
+    fn initial_state(app: &A) -> Option<Vec<u8>> {
+        let mut state = Vec::new();
+        (catching(|| encode_checked(app, &mut state)) == Ok(Ok(()))).then_some(state)
+    }
+
+    fn release_state(&mut self) {
+        self.freezes.drain(..).filter_map(|it| it.upgrade()).for_each(|it| it.capture());
+    }
+
+    fn apply(
+        &mut self,
+        replica: &mut Replica<A>,
+        work: Work<'_>,
+        output: &mut Output<'_, A>,
+    ) -> Result<(), Failure> {
+        let Work { batch, version, mut ticks, has_checks } = work;
+        replica.apply::<Self>(version, &ticks, batch.commands, output)?;
+        if !has_checks {
+            return Ok(());
+        }
+
+        let applied = &batch.commands[..output.replies.len()];
+        if applied.len() < batch.commands.len() {
+            ticks.later.retain(|(commands_before, _)| *commands_before < applied.len());
+        }
+        let checks = self.checks.get_or_insert_with(|| Box::new(Checks::new()));
+        checks.check::<Self>(replica, (version, &ticks, applied), output.hash)
+    }
+
+    fn freeze(&mut self, state: &Arc<State<A>>, purpose: Purpose) -> Box<dyn Snapshot> {
+        let freeze = Freeze::new(state.clone(), purpose, self.make_copy);
+        self.freezes.retain(|freeze| freeze.strong_count() > 0);
+        self.freezes.push(Arc::downgrade(&freeze));
+        freeze.into_snapshot()
+    }
+
+    fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), String> {
+        let mut bytes = Vec::new();
+        snapshot.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
+        self.release_state();
+        let replica = Replica::decode(&bytes)?;
+        self.checks = None;
+        state.facts.lock().bytes = bytes.len();
+        // The old state is freed without the lock.
+        let _old = std::mem::replace(&mut *state.replica.write(), Ok(replica));
+        Ok(())
+    }
+}
+
+/// A struct has no files.
+#[derive(Default)]
+pub struct NoDisk;
+
+impl<A> TestDisk<A> for NoDisk {
+    const HAS_MIGRATIONS: bool = false;
+
+    fn attach(&mut self, _: &mut A) {}
+
+    fn cut_power(&mut self, _: u64) {}
+}

@@ -1,0 +1,64 @@
+//! A member's state, as its machine shares it with its readers (ADR 10).
+
+use crate::agenda::AgreedTime;
+use crate::backend_types::BackendTypes;
+use crate::entry::ClientAddress;
+use crate::error::{CallError, unavailable};
+use crate::feed::Feed;
+use crate::replica::Replica;
+use parking_lot::{Mutex, RwLock};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The parts of a machine that it shares with its readers.
+pub struct State<A: BackendTypes> {
+    /// After a failure has left the state half changed, this is the cause.
+    pub(crate) replica: RwLock<Result<Replica<A>, String>>,
+    pub(crate) feed: Arc<Feed>,
+    pub(crate) facts: Mutex<Facts>,
+}
+
+/// The facts about the state that the port and the metrics need. They never wait for a command or a
+/// query.
+#[derive(Default)]
+pub(crate) struct Facts {
+    pub(crate) addresses: BTreeMap<u64, ClientAddress>,
+    pub(crate) sessions: u64,
+    pub(crate) timers: u64,
+    /// The size of the state when it was last encoded, compared or restored.
+    pub(crate) bytes: usize,
+    pub(crate) apply_time: Duration,
+    /// The time of the last tick, and since when this member has it.
+    pub(crate) time: Option<(AgreedTime, Stopwatch)>,
+    pub(crate) failure: Option<String>,
+    pub(crate) is_answering: bool,
+}
+
+#[expect(clippy::disallowed_types, reason = "only queries and metrics use it, never `apply`")]
+pub(crate) type Stopwatch = std::time::Instant;
+
+thread_local!(static IS_READING: Cell<bool> = const { Cell::new(false) });
+
+/// Restores `IS_READING`, also after a panic.
+struct Reading(bool);
+
+impl Drop for Reading {
+    fn drop(&mut self) {
+        IS_READING.set(self.0);
+    }
+}
+
+impl<A: BackendTypes> State<A> {
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&Replica<A>) -> T) -> Result<T, CallError> {
+        let outer = Reading(IS_READING.replace(true));
+        // A read lets a waiting command go first, unless that command waits for an outer read.
+        let replica = if outer.0 { self.replica.read_recursive() } else { self.replica.read() };
+        replica.as_ref().map(read).map_err(|why| failed(why, false))
+    }
+}
+
+pub(crate) fn failed(why: &str, may_be_done: bool) -> CallError {
+    unavailable(format!("the state machine of this member has failed: {why}"), may_be_done)
+}
