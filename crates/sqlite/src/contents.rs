@@ -14,12 +14,13 @@ use twox_hash::XxHash64;
 
 const PIECE_BYTES: usize = 256 << 10;
 
-/// The statements that read the rows. Of a full-text index, only the texts are compared.
+/// The statements that read the rows. Of a full-text index, only the texts and their lengths are compared, because its
+/// segments may depend on the batches.
 const SELECT_EACH_TABLE: &str = "
     SELECT format(iif(wr, 'SELECT * FROM \"%w\" NOT INDEXED', 'SELECT _rowid_, * FROM \"%w\" NOT INDEXED'), name)
     FROM pragma_table_list
     WHERE schema = 'main' AND name NOT GLOB '_driftless*' AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
-        AND (type = 'table' OR type = 'shadow' AND name GLOB '*_content')
+        AND (type = 'table' OR type = 'shadow' AND (name GLOB '*_content' OR name GLOB '*_docsize' OR name GLOB '*_node'))
     ORDER BY name";
 
 /// A hash of the contents.

@@ -6,8 +6,8 @@ use rusqlite::{Connection, OpenFlags};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
 use tempfile::TempDir;
 
 const DATABASE: &str = "database.sqlite";
@@ -16,6 +16,13 @@ const RECEIVED: &str = "received.sqlite";
 /// An empty file. It says that the database must be set aside at the next start.
 const DAMAGE_MARK: &str = "is-damaged";
 const SET_ASIDE: &str = "damaged.sqlite";
+
+/// SQLite undoes a large command, and sorts many rows, with temporary files. A read-only container has no place for them.
+static HAS_TEMPORARY_FILES: LazyLock<bool> = LazyLock::new(|| {
+    // Without a name, the database is itself such a file, once it outgrows its cache.
+    let spill = "PRAGMA cache_size = 1; CREATE TABLE large AS SELECT zeroblob(200000)";
+    Connection::open("").and_then(|connection| connection.execute_batch(spill)).is_ok()
+});
 
 /// What survives a power cut.
 pub(crate) enum Durability {
@@ -62,6 +69,14 @@ impl Files {
         with_suffix(&self.database(), "-wal")
     }
 
+    pub(crate) fn wal_bytes(&self) -> u64 {
+        self.wal().metadata().map_or(0, |file| file.len())
+    }
+
+    pub(crate) fn directory(&self) -> &Path {
+        &self.directory
+    }
+
     pub(crate) fn received(&self) -> PathBuf {
         self.directory.join(RECEIVED)
     }
@@ -77,6 +92,9 @@ impl Files {
             "synchronous",
             if self.is_real() { "NORMAL" } else { "OFF" },
         )?;
+        if !*HAS_TEMPORARY_FILES {
+            connection.pragma_update(None, "temp_store", "MEMORY")?;
+        }
         Ok(connection)
     }
 

@@ -8,11 +8,29 @@ use parking_lot::Mutex;
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, Error, Result, params_from_iter};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The conditions of the command or migration that is running. Queries have none.
-pub(crate) type Inputs = Arc<Mutex<Option<Conditions>>>;
+/// What the functions know.
+#[derive(Default)]
+pub(crate) struct Inputs {
+    /// Those of the command or migration that is running. Queries have none.
+    pub(crate) conditions: Option<Conditions>,
+    /// The functions in indexes and generated columns. SQLite would refuse the current time there, but does not tell a
+    /// replacement who calls it. So these functions refuse it everywhere.
+    pub(crate) in_schema: BTreeSet<String>,
+    /// The functions that have got the current time.
+    pub(crate) with_current_time: BTreeSet<&'static str>,
+}
+
+/// Why `function` does not get the current time.
+pub(crate) fn refuse_current_time(function: &str) -> String {
+    format!(
+        "an index or a generated column uses {function}(), so it cannot read the current time: pass \
+         CURRENT_TIMESTAMP instead of 'now', and use neither in an index or a generated column"
+    )
+}
 
 /// SQLite's own limit for a value.
 const BLOB_BYTES_MAX: i64 = 1_000_000_000;
@@ -43,7 +61,7 @@ const REFUSED_FUNCTIONS: &[(&str, &str)] = &[
 ];
 
 /// Replaces the functions of the connection that applies commands.
-pub(crate) fn replace(connection: &Connection, inputs: &Inputs) -> Result<()> {
+pub(crate) fn replace(connection: &Connection, inputs: &Arc<Mutex<Inputs>>) -> Result<()> {
     let varying = FunctionFlags::SQLITE_UTF8 | FunctionFlags::SQLITE_INNOCUOUS;
     let original = Arc::new(Mutex::new(Connection::open_in_memory()?));
 
@@ -54,17 +72,19 @@ pub(crate) fn replace(connection: &Connection, inputs: &Inputs) -> Result<()> {
     }
 
     let (own, builtin) = (inputs.clone(), original.clone());
-    connection.create_scalar_function("random", 0, varying, move |_| match &mut *own.lock() {
-        // As in SQLite, the result has an absolute value.
-        Some(conditions) => {
-            Ok(Value::Integer((next_random(&mut conditions.seed) as i64).max(-i64::MAX)))
+    connection.create_scalar_function("random", 0, varying, move |_| {
+        match &mut own.lock().conditions {
+            // As in SQLite, the result has an absolute value.
+            Some(conditions) => {
+                Ok(Value::Integer((next_random(&mut conditions.seed) as i64).max(-i64::MAX)))
+            }
+            None => call(&builtin.lock(), "random", Vec::new()),
         }
-        None => call(&builtin.lock(), "random", Vec::new()),
     })?;
     let (own, builtin) = (inputs.clone(), original.clone());
     connection.create_scalar_function("randomblob", 1, varying, move |context| {
         let length = context.get::<Option<f64>>(0)?.map_or(1, |length| length as i64).max(1);
-        match &mut *own.lock() {
+        match &mut own.lock().conditions {
             Some(conditions) if length <= BLOB_BYTES_MAX => {
                 let bytes =
                     (0..).flat_map(|_: u64| next_random(&mut conditions.seed).to_le_bytes());
@@ -76,12 +96,19 @@ pub(crate) fn replace(connection: &Connection, inputs: &Inputs) -> Result<()> {
 
     for (name, worker, times) in DATE_FUNCTIONS {
         let (own, builtin) = (inputs.clone(), original.clone());
-        // Indexes and generated columns accept only functions with this flag.
-        let flags = varying | FunctionFlags::SQLITE_DETERMINISTIC;
+        // Indexes and generated columns accept only functions with this flag. SQLite's own `current_*` lack it.
+        let flags =
+            if name == worker { varying | FunctionFlags::SQLITE_DETERMINISTIC } else { varying };
         connection.create_scalar_function(*name, -1, flags, move |context| {
             let (builtin, mut arguments) = (builtin.lock(), arguments(context));
-            if let Some(conditions) = &*own.lock() {
-                use_agreed_time(&builtin, &mut arguments, times.clone(), conditions)?;
+            let mut inputs = own.lock();
+            if let Some(conditions) = inputs.conditions
+                && use_agreed_time(&builtin, &mut arguments, times.clone(), &conditions)?
+            {
+                if inputs.in_schema.contains(*name) {
+                    return Err(refusal(refuse_current_time(name)));
+                }
+                inputs.with_current_time.insert(name);
             }
             call(&builtin, worker, arguments)
         })?;
@@ -103,13 +130,13 @@ fn arguments(context: &Context<'_>) -> Vec<Value> {
     (0..context.len()).map(|number| owned(context.get_raw(number))).collect()
 }
 
-/// Replaces each of the arguments `times` that means the current time.
+/// Replaces each of the arguments `times` that means the current time. Returns whether there was one.
 fn use_agreed_time(
     builtin: &Connection,
     arguments: &mut Vec<Value>,
     times: Range<usize>,
     conditions: &Conditions,
-) -> Result<()> {
+) -> Result<bool> {
     let is = |argument: &Value, word| matches!(argument, Value::Text(text) if text.eq_ignore_ascii_case(word));
 
     // Both a missing time and a modifier in its place mean the current time.
@@ -126,7 +153,9 @@ fn use_agreed_time(
         return Err(refusal(why.into()));
     }
 
+    let mut has_replaced = false;
     for time in arguments.iter_mut().take(times.end).skip(times.start).filter(|it| is(it, "now")) {
+        has_replaced = true;
         let seconds = conditions.since_epoch.as_millis() as f64 / 1000.0;
         let text = |text: &str| Value::Text(text.into());
         *time = call(
@@ -135,7 +164,7 @@ fn use_agreed_time(
             vec![text("%Y-%m-%dT%H:%M:%fZ"), seconds.into(), text("unixepoch")],
         )?;
     }
-    Ok(())
+    Ok(has_replaced)
 }
 
 fn call(builtin: &Connection, function: &str, arguments: Vec<Value>) -> Result<Value> {

@@ -43,7 +43,7 @@
 // | `sqlite.rs`, `database.rs` | the state, and its boundary to `driftless-typed` |
 // | `writer.rs`, `views.rs` | the transactions of batches, and those of reads |
 // | `schema.rs` | migrations |
-// | `files.rs`, `wal.rs` | the files of a member, and their syncs |
+// | `files.rs`, `wal.rs`, `full_disk.rs` | the files of a member, their syncs and their size |
 // | `pages.rs`, `contents.rs` | a copy of the database, and the bytes by which members compare it |
 // | `arrivals.rs` | a database from another member, or from before the cluster |
 // | `test_disk.rs` | power cuts in a simulation |
@@ -57,6 +57,7 @@ mod contents;
 mod database;
 mod error;
 mod files;
+mod full_disk;
 mod functions;
 mod pages;
 mod schema;

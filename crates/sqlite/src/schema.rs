@@ -1,7 +1,8 @@
 //! The library's tables, and the migrations of the application's schema.
 
 use crate::authorizer::Author;
-use crate::sql::Sql;
+use crate::functions::{Inputs, refuse_current_time};
+use crate::sql::{Sql, Trouble};
 use driftless_typed::{Conditions, next_random};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
 use rusqlite::{Connection, OptionalExtension, Result};
@@ -82,6 +83,8 @@ fn run_migration(
         return Ok(());
     }
 
+    // The migration may drop or create such an index, so it is judged at its end.
+    *sql.inputs.lock() = Inputs::default();
     sql.own(|connection| connection.set_db_config(SQLITE_DBCONFIG_ENABLE_FKEY, false))?;
     let migrated = sql.write(Author::Migration, conditions, |connection| {
         Ok(connection.execute_batch(text).map_err(|error| sql.note(error))?)
@@ -89,11 +92,12 @@ fn run_migration(
     sql.own(|connection| connection.set_db_config(SQLITE_DBCONFIG_ENABLE_FKEY, true))?;
     migrated?;
 
-    // SQLite refuses this only with its own functions for dates.
-    let with_time = "SELECT name FROM sqlite_schema WHERE type = 'index' AND sql LIKE '%(''now''%'";
-    if let Some(index) = sql.own(|connection| texts(connection, with_time))?.first() {
-        return Err(format!("the index {index} depends on the current time").into());
+    let in_schema = sql.own(functions_in_schema)?;
+    let inputs = sql.inputs.lock();
+    if let Some(function) = inputs.with_current_time.iter().find(|it| in_schema.contains(**it)) {
+        return Err(refuse_current_time(function).into());
     }
+    drop(inputs);
     match sql.own(|connection| broken_reference(connection, None))? {
         Some(why) => Err(why.into()),
         None => Ok(()),
@@ -127,6 +131,33 @@ pub(crate) fn tables_with_deferred_keys(connection: &Connection) -> Result<Vec<S
         connection,
         "SELECT name FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%INITIALLY%DEFERRED%'",
     )
+}
+
+/// The functions that indexes and generated columns call. SQLite compiles these calls, and those of `CHECK`, to an
+/// instruction of their own.
+pub(crate) fn functions_in_schema(connection: &Connection) -> Result<BTreeSet<String>> {
+    const IS_OF_CHECK: u32 = 4;
+
+    let explain_each_table =
+        "SELECT format('EXPLAIN INSERT INTO \"%w\" DEFAULT VALUES', name) FROM pragma_table_list
+        WHERE schema = 'main' AND type = 'table' AND name NOT GLOB 'sqlite_*'";
+    let mut functions = BTreeSet::new();
+    for explain in texts(connection, explain_each_table)? {
+        // No command can insert into such a table either, for example because of a wrong trigger.
+        let mut statement = match connection.prepare(&explain) {
+            Err(error) if Trouble::of(&error).is_none() => continue,
+            prepared => prepared?,
+        };
+        let mut instructions = statement.query([])?;
+        while let Some(row) = instructions.next()? {
+            if row.get::<_, String>("opcode")? == "PureFunc"
+                && row.get::<_, u32>("p5")? & IS_OF_CHECK == 0
+            {
+                functions.extend(row.get::<_, String>("p4")?.split('(').next().map(str::to_owned));
+            }
+        }
+    }
+    Ok(functions)
 }
 
 /// The tables, columns, indexes, views and triggers of the application.

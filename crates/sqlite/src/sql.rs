@@ -23,7 +23,7 @@ pub struct Sql {
     connection: Option<ReentrantMutex<Connection>>,
     /// It is shared with the hooks of the connection.
     watch: Arc<Mutex<Watch>>,
-    inputs: Inputs,
+    pub(crate) inputs: Arc<Mutex<Inputs>>,
     /// The version of the schema; `None` before the first migration.
     pub(crate) version: Option<u32>,
     /// Whether this program has a newer version.
@@ -49,13 +49,20 @@ pub(crate) enum Trouble {
     OldSchema(String),
     FullDisk,
     Damage(String),
+    /// An index does not fit its table. Either the disk or the application has caused that.
+    WrongIndex(String),
     Other(String),
 }
 
 impl Sql {
     /// Runs a statement, and returns the number of rows that it has changed.
     pub fn execute(&self, statement: &str, parameters: impl Params) -> Result<usize> {
-        self.run(statement, |statement| statement.execute(parameters))
+        self.run(statement, |statement| {
+            // After a statement that writes nothing, SQLite has the number of an earlier one.
+            statement
+                .execute(parameters)
+                .map(|changed| if statement.readonly() { 0 } else { changed })
+        })
     }
 
     /// Runs a statement, and converts its first row with `read`. Without a row, it fails with
@@ -187,9 +194,9 @@ impl Sql {
     ) -> crate::error::Result<T> {
         let connection = self.connection()?.lock();
         let _turn = Turn::begin(self, author);
-        *self.inputs.lock() = Some(conditions);
+        self.inputs.lock().conditions = Some(conditions);
         let result = work(&connection);
-        *self.inputs.lock() = None;
+        self.inputs.lock().conditions = None;
 
         if std::mem::take(&mut self.watch.lock().has_used_largest_row_id) {
             return Err(
@@ -266,10 +273,10 @@ impl Trouble {
             | ffi::SQLITE_AUTH
             | ffi::SQLITE_MISUSE => None,
             ffi::SQLITE_FULL => Some(Self::FullDisk),
-            // With an extended code, the application may have caused it, such as in an index for full-text search.
-            _ if matches!(code.extended_code, ffi::SQLITE_CORRUPT | ffi::SQLITE_NOTADB) => {
-                Some(Self::Damage(error.to_string()))
+            ffi::SQLITE_CORRUPT if code.extended_code != ffi::SQLITE_CORRUPT => {
+                Some(Self::WrongIndex(error.to_string()))
             }
+            ffi::SQLITE_CORRUPT | ffi::SQLITE_NOTADB => Some(Self::Damage(error.to_string())),
             _ => Some(Self::Other(error.to_string())),
         }
     }
@@ -285,12 +292,18 @@ impl fmt::Display for Trouble {
                  statements by `sql.version()`, and restart the member"
             ),
             Self::FullDisk => {
-                f.write_str("the disk of the database is full: free space, and restart the member")
+                f.write_str("the disk of the database, or that of its temporary files, is full: free space, and restart the member")
             }
             Self::Damage(why) => write!(
                 f,
                 "the database is damaged ({why}): restart the member, which then sets it aside and gets the data \
                  from the others"
+            ),
+            Self::WrongIndex(why) => write!(
+                f,
+                "an index does not fit its table ({why}). If all members report this, the application has caused it, \
+                 for example by deleting a row that a full-text index never had: correct `apply`, so that it rebuilds \
+                 the index or returns an error. If only this member does, stop it, and move its folder `state` away"
             ),
             Self::Other(why) => {
                 write!(f, "the database fails ({why}): check the disk, and restart the member")

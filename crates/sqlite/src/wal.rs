@@ -96,7 +96,7 @@ impl Wal {
             }
         })?;
         let thread = Some((requests, thread));
-        let is_file_too_large = file_bytes(&files) > FILE_BYTES;
+        let is_file_too_large = files.wal_bytes() > FILE_BYTES;
         Ok(Self {
             files,
             page_bytes,
@@ -136,9 +136,9 @@ impl Wal {
     }
 
     /// Moves all frames now, so that the next transaction begins the WAL again.
-    pub(crate) fn move_rest(&mut self, writer: &Sql) {
+    fn move_rest(&mut self, writer: &Sql) {
         self.passes = 0;
-        let shrunk_bytes = file_bytes(&self.files).saturating_sub(SHRINK_BYTES).max(FILE_BYTES);
+        let shrunk_bytes = self.files.wal_bytes().saturating_sub(SHRINK_BYTES).max(FILE_BYTES);
         self.is_file_too_large = shrunk_bytes > FILE_BYTES;
         let _ = writer.own(|connection| {
             connection.pragma_update(None, "journal_size_limit", shrunk_bytes)?;
@@ -173,12 +173,8 @@ fn pass(files: &Files, connection: &Connection, database: &File) -> Option<u64> 
 }
 
 /// On a full disk, the pages stay in the WAL.
-fn note_failure(files: &Files, trouble: Option<Trouble>) {
+pub(crate) fn note_failure(files: &Files, trouble: Option<Trouble>) {
     if let Some(trouble) = trouble.filter(|trouble| !matches!(trouble, Trouble::FullDisk)) {
         files.fail(trouble);
     }
-}
-
-fn file_bytes(files: &Files) -> u64 {
-    files.wal().metadata().map_or(0, |file| file.len())
 }

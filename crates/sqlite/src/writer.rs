@@ -2,6 +2,7 @@
 
 use crate::authorizer::Author;
 use crate::files::{Durability, Files, remove};
+use crate::full_disk;
 use crate::schema::{self, CREATE_OWN_TABLES};
 use crate::sql::{Sql, Trouble};
 use crate::views::Views;
@@ -67,8 +68,8 @@ impl Writer {
                         .into(),
                 );
             }
-            // Deletions must give their space back, or a member could never leave the state of a full disk.
-            connection.pragma_update(None, "auto_vacuum", "FULL")?;
+            // This lets `full_disk.rs` shrink the file.
+            connection.pragma_update(None, "auto_vacuum", "INCREMENTAL")?;
         }
         connection.pragma_update(None, "journal_mode", "WAL")?;
         connection.pragma_update(None, "wal_autocheckpoint", 0)?;
@@ -105,6 +106,8 @@ impl Writer {
     fn read_schema(&mut self) -> crate::error::Result<()> {
         self.sql.version = schema::version_of(&self.sql.own(schema::history)?, self.schema)?;
         self.sql.has_old_schema = self.sql.version() as usize + 1 < self.schema.len();
+        let in_schema = self.sql.own(schema::functions_in_schema)?;
+        self.sql.inputs.lock().in_schema = in_schema;
         self.tables_with_deferred_keys = self.sql.own(schema::tables_with_deferred_keys)?;
         Ok(())
     }
@@ -196,6 +199,9 @@ impl Writer {
         if let Some(wal) = self.wal.get_mut() {
             wal.after_commit(&self.sql);
         }
+        if self.files.is_real() && full_disk::is_near(&self.files) {
+            full_disk::give_space_back(&self.sql, &self.files);
+        }
         Ok(())
     }
 
@@ -213,9 +219,7 @@ impl Writer {
             Some(Trouble::RolledBack(why)) => self.doomed.insert(self.step, why).is_none(),
             Some(Trouble::FullDisk) if self.full_disk_attempts < FULL_DISK_ATTEMPTS => {
                 self.full_disk_attempts += 1;
-                if let Some(wal) = self.wal.get_mut() {
-                    wal.move_rest(&self.sql);
-                }
+                full_disk::give_space_back(&self.sql, &self.files);
                 std::thread::sleep(FULL_DISK_PAUSE);
                 true
             }

@@ -173,6 +173,8 @@ async fn statements_that_could_differ_or_end_the_transaction_are_refused() {
         ("SELECT total_changes()", "can differ"),
         ("SELECT datetime('now', 'localtime')", "time zones"),
         ("INSERT INTO numbers (rowid) VALUES (9223372036854775807)", "largest row ID"),
+        // The index `by_day` would have another value at each call.
+        ("INSERT INTO notes (made_at) VALUES ('now')", "cannot read the current time"),
         ("SELECT * FROM nothing_like_it", "no such table"),
         ("SELECT abs(-9223372036854775807 - 1)", "overflow"),
     ] {
@@ -186,8 +188,11 @@ async fn statements_that_could_differ_or_end_the_transaction_are_refused() {
 
     let allowed = "WITH RECURSIVE n(i) AS (VALUES (1) UNION SELECT i + 1 FROM n WHERE i < 3) SELECT sum(i) FROM n;
         SELECT sum(value) FROM json_each('[1, 2]'); SELECT name FROM pragma_table_info('likes');
+        SELECT 1 WHERE date(CURRENT_TIMESTAMP) <> substr(datetime('now'), 1, 10);
         INSERT INTO search (search) VALUES ('optimize')";
     assert_eq!(run(&leader, allowed).await.unwrap(), "63author");
+    let counted = ["INSERT INTO numbers VALUES (1, 1), (2, 2)", "SELECT 1 WHERE 0"];
+    assert_eq!(leader.call(counted.map(|it| Step::Count(it.into())).into()).await.unwrap().0, "20");
 }
 
 #[tokio::test]

@@ -162,7 +162,7 @@ async fn a_damaged_database_is_replaced_by_that_of_the_others() {
         fs::write(&file, bytes).unwrap();
     };
 
-    let damages: [(&str, &dyn Fn()); 6] = [
+    let damages: [(&str, &dyn Fn()); 7] = [
         ("deleted", &|| fs::remove_file(&file).unwrap()),
         ("truncated", &|| {
             fs::File::options().write(true).open(&file).unwrap().set_len(10_000).unwrap()
@@ -170,6 +170,9 @@ async fn a_damaged_database_is_replaced_by_that_of_the_others() {
         ("header", &|| overwrite(0)),
         ("rows of the library", &|| overwrite(page_of("_driftless"))),
         ("rows of the application", &|| overwrite(page_of("likes"))),
+        ("R-tree", &|| {
+            Connection::open(&file).unwrap().execute_batch("UPDATE places SET east = 9").unwrap()
+        }),
         ("edited", &|| {
             Connection::open(&file).unwrap().execute_batch("UPDATE notes SET text = 'x'").unwrap()
         }),

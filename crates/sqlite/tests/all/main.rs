@@ -4,4 +4,5 @@ mod commands;
 mod files;
 mod migrations;
 mod simulated;
+mod small_disk;
 mod support;

@@ -1,8 +1,8 @@
 //! Upgrades of the schema.
 
 use crate::support::{
-    EDITED, FAILING, FIRST, MISSPELT, Member, REBUILT, builder, failure, fill, read, refusal, run,
-    start,
+    EDITED, FAILING, FIRST, MISSPELT, Member, REBUILT, WITH_TIME, WITH_TIMESTAMP, builder, failure,
+    fill, read, refusal, run, start,
 };
 use driftless_harness::{Cluster, eventually_async};
 
@@ -52,6 +52,10 @@ async fn a_failed_migration_changes_nothing_and_a_corrected_one_continues() {
             .contains("entry 1 of `SCHEMA` has failed (no such table: nots")
     );
     assert!(refusal::<EDITED>(builder(&cluster, 1)).contains("entry 0 of `SCHEMA` has changed"));
+    assert!(refusal::<WITH_TIMESTAMP>(builder(&cluster, 1)).contains("non-deterministic"));
+    assert!(
+        failure::<WITH_TIME>(&start(&cluster, 1)).await.contains("cannot read the current time")
+    );
     for _ in 0..2 {
         let why = failure::<FAILING>(&start(&cluster, 1)).await;
         assert!(why.contains("entry 1 of `SCHEMA` has failed (UNIQUE constraint failed"), "{why}");

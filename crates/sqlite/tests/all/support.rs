@@ -24,6 +24,7 @@ pub(crate) const SCHEMA: &str = "
         UPDATE authors SET notes = notes + 1 WHERE name = new.author;
     END;
     CREATE TABLE likes (author TEXT REFERENCES authors DEFERRABLE INITIALLY DEFERRED);
+    CREATE VIRTUAL TABLE places USING rtree (id, west, east);
     CREATE TABLE numbers (number UNIQUE, padding);";
 
 /// The variants of the program.
@@ -32,8 +33,10 @@ pub(crate) const REBUILT: usize = 1;
 pub(crate) const FAILING: usize = 2;
 pub(crate) const EDITED: usize = 3;
 pub(crate) const MISSPELT: usize = 4;
+pub(crate) const WITH_TIMESTAMP: usize = 5;
+pub(crate) const WITH_TIME: usize = 6;
 
-const SCHEMAS: [&[&str]; 5] = [
+const SCHEMAS: [&[&str]; 7] = [
     &[SCHEMA],
     &[
         SCHEMA,
@@ -49,6 +52,8 @@ const SCHEMAS: [&[&str]; 5] = [
     &[SCHEMA, "DELETE FROM numbers; CREATE UNIQUE INDEX one_each ON notes (author)"],
     &["CREATE TABLE numbers (number)"],
     &[SCHEMA, "ALTER TABLE nots ADD COLUMN title"],
+    &[SCHEMA, "CREATE INDEX recent ON notes (id) WHERE made_at > CURRENT_TIMESTAMP"],
+    &[SCHEMA, "CREATE INDEX expired ON numbers (padding) WHERE number < unixepoch()"],
 ];
 
 pub(crate) struct Notes<const VARIANT: usize = FIRST>;
@@ -58,6 +63,8 @@ pub(crate) enum Step {
     Run(String),
     /// Runs a statement, and ignores its error.
     Try(String),
+    /// Runs a statement, and outputs the number of changed rows.
+    Count(String),
     Emit(u64),
     After(Duration, Vec<Step>),
     CancelTimer(driftless::TimerId),
@@ -75,6 +82,7 @@ impl<const VARIANT: usize> SqlApp for Notes<VARIANT> {
         for step in steps {
             match step {
                 Step::Run(statement) => output += &rows(sql, &statement)?,
+                Step::Count(statement) => output += &sql.execute(&statement, [])?.to_string(),
                 Step::Try(statement) => _ = rows(sql, &statement),
                 Step::Emit(event) => context.emit("events", &event),
                 Step::After(delay, steps) => timer = Some(context.after(delay, steps)),
@@ -82,6 +90,10 @@ impl<const VARIANT: usize> SqlApp for Notes<VARIANT> {
             }
         }
         Ok((output, timer))
+    }
+
+    fn frees_space(steps: &Vec<Step>) -> bool {
+        matches!(&steps[..], [Step::Run(statement)] if statement.starts_with("DELETE"))
     }
 }
 
@@ -143,7 +155,12 @@ pub(crate) const EVERYTHING: &str = "
 
 /// Fills each table, and leaves gaps in the row IDs and at the end of the sequence.
 pub(crate) async fn fill<const V: usize>(member: &Member<V>) {
-    run(member, "INSERT INTO authors (name) VALUES ('ada'), ('bo')").await.unwrap();
+    run(
+        member,
+        "INSERT INTO authors (name) VALUES ('ada'), ('bo'); INSERT INTO places VALUES (1, 2, 3)",
+    )
+    .await
+    .unwrap();
     for number in 0..40 {
         let (author, word) = (["ada", "bo"][number % 2], ["raft", "boat", "ship"][number % 3]);
         let script = format!(

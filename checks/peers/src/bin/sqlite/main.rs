@@ -139,7 +139,9 @@ impl Members {
     }
 
     fn leader(&mut self) -> usize {
-        (1..=3).cycle().find(|id| self.ask(*id, "leads")[0] > 0.0).expect("the search has no end")
+        let running: Vec<usize> = self.processes.keys().copied().collect();
+        let leader = running.into_iter().cycle().find(|id| self.ask(*id, "leads")[0] > 0.0);
+        leader.expect("a member runs")
     }
 
     fn ask_leader(&mut self, request: &str) -> [f64; 3] {

@@ -185,7 +185,7 @@ impl Node {
         let missing = if self.snapshots.uses_checkpoints() {
             "the state machine has lost data that it had synced"
         } else {
-            "there is no such snapshot"
+            "there is no such snapshot, or another program has kept the state in a database"
         };
         let result = result.and_then(|sidecar| decode_sidecar(&sidecar.ok_or(missing)?));
         let (sessions, members) = match result {
