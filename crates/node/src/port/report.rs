@@ -345,8 +345,8 @@ impl fmt::Display for Report {
                  caught up, and then has its previous role again"
             ),
             Self::DiskSpace { is_low: true } => f.write_str(
-                "the disk is nearly full: only commands that free space are accepted (delete keys \
-                 and compact, or free space on the disk)",
+                "the disk is nearly full: only commands that free space are accepted (free space \
+                 on the disk, or delete data; for keys, also compact their history)",
             ),
             Self::DiskSpace { is_low: false } => f.write_str("the disk has space again"),
             Self::HandsOverForSpace { to } => write!(
