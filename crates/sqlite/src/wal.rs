@@ -90,6 +90,8 @@ impl Wal {
             for () in requested {
                 let moved = pass(&own_files, &connection, &database);
                 if moved.is_none() {
+                    // Otherwise the next complete pass would sync all of it at once, and delay the syncs of the log.
+                    let _ = own_files.sync();
                     thread::sleep(RETRY_AFTER);
                 }
                 let _ = report.send(moved);

@@ -10,6 +10,7 @@ pub(crate) mod deadline_timer;
 pub(crate) mod driven_node;
 pub(crate) mod front;
 pub(crate) mod leadership;
+mod machine_place;
 pub(crate) mod report_logger;
 pub(crate) mod snapshot_demands;
 pub(crate) mod views;
@@ -20,6 +21,7 @@ use crate::consensus::apply_thread::ApplyThread;
 use crate::consensus::deadline_timer::DeadlineTimer;
 use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::front::Front;
+use crate::consensus::machine_place::{MachinePlace, PRESENT};
 use crate::consensus::report_logger::{ReportLogger, log_pause};
 use crate::consensus::views::StatusPublishers;
 use crate::consensus::wait_history::TurnTimes;
@@ -31,7 +33,7 @@ use crate::links::Dialler;
 use crate::metrics::{Counters, add};
 use crate::storage::log_worker::LogWorker;
 use crate::storage::snapshot_thread::{SnapshotThread, SnapshotWork};
-use driftless_node::machine::{Snapshot, StateMachine};
+use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Moment, Time};
 use driftless_node::{
     Action, ApplyJob, Event, Freeze, LinkId, LogDone, LogJob, Report, SnapshotDone, SnapshotJob,
@@ -49,8 +51,6 @@ pub(crate) const FAILED_DISK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// After applying for this long, sockets and timers are served before the rest is applied.
 const APPLY_TIME_MAX: Duration = Duration::from_millis(2);
-
-const PRESENT: &str = "the node does not use the state machine before its last job is done";
 
 /// The state of a consensus thread.
 pub(crate) struct Consensus<N, M> {
@@ -81,33 +81,6 @@ pub(crate) struct Consensus<N, M> {
     actions: Vec<Action>,
     log_jobs: Vec<LogJob>,
     log_done: Vec<LogDone>,
-}
-
-/// The thread that has the state machine.
-struct MachinePlace<M> {
-    /// `None` while it works on another thread.
-    here: Option<M>,
-    /// Started for the first long batch.
-    apply_thread: Option<ApplyThread<M>>,
-    /// Whether it is being frozen on that thread. The node does not know that, so its jobs must wait.
-    is_freezing: bool,
-}
-
-impl<M: StateMachine> MachinePlace<M> {
-    /// A state machine that has long batches may also take long to freeze.
-    fn freeze(&mut self, freeze: Freeze) -> Option<Box<dyn Snapshot>> {
-        let Some(thread) = &self.apply_thread else {
-            return freeze.of(self.here.as_mut().expect(PRESENT));
-        };
-        self.is_freezing = true;
-        Some(thread.freeze(self.here.take().expect(PRESENT), freeze))
-    }
-
-    /// The apply thread has done its work.
-    fn take_back(&mut self) {
-        self.here = self.apply_thread.as_ref().and_then(ApplyThread::take_machine);
-        self.is_freezing = false;
-    }
 }
 
 /// The result of the consensus thread's task.

@@ -4,6 +4,7 @@
 mod cluster;
 mod discovery;
 mod export;
+mod freezing;
 mod full_disk;
 mod groups;
 mod join;
