@@ -287,7 +287,19 @@ async fn a_moment_in_a_continuous_backup_of_etcd_is_restored() {
 
     let (revision, new) = ((later - 1).to_string(), path("new"));
     let data = new.to_str().unwrap();
-    run(driftless(), &["backup", "restore", &shown, "--revision", &revision, "--keep-revisions", "--data-dir", data]);
+    run(
+        driftless(),
+        &[
+            "backup",
+            "restore",
+            &shown,
+            "--revision",
+            &revision,
+            "--keep-revisions",
+            "--data-dir",
+            data,
+        ],
+    );
     let new = driftless_data_dir(&new);
     let restored = content(&mut log_in(&new).await).await;
     assert_eq!(restored[0], expected[0]);

@@ -79,7 +79,7 @@ async fn a_conflict_that_ends_the_transaction_fails_only_its_command() {
         match call.await.unwrap() {
             Ok(_) if succeeds => expected.push(number),
             Err(CallError::Failed(why)) if !succeeds => {
-                assert!(why.contains("constraint failed"), "{why}")
+                assert!(why.contains("constraint failed"), "{why}");
             }
             result => panic!("command {number}: {result:?}"),
         }

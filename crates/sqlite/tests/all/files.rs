@@ -165,16 +165,16 @@ async fn a_damaged_database_is_replaced_by_that_of_the_others() {
     let damages: [(&str, &dyn Fn()); 7] = [
         ("deleted", &|| fs::remove_file(&file).unwrap()),
         ("truncated", &|| {
-            fs::File::options().write(true).open(&file).unwrap().set_len(10_000).unwrap()
+            fs::File::options().write(true).open(&file).unwrap().set_len(10_000).unwrap();
         }),
         ("header", &|| overwrite(0)),
         ("rows of the library", &|| overwrite(page_of("_driftless"))),
         ("rows of the application", &|| overwrite(page_of("likes"))),
         ("R-tree", &|| {
-            Connection::open(&file).unwrap().execute_batch("UPDATE places SET east = 9").unwrap()
+            Connection::open(&file).unwrap().execute_batch("UPDATE places SET east = 9").unwrap();
         }),
         ("edited", &|| {
-            Connection::open(&file).unwrap().execute_batch("UPDATE notes SET text = 'x'").unwrap()
+            Connection::open(&file).unwrap().execute_batch("UPDATE notes SET text = 'x'").unwrap();
         }),
     ];
     for (what, damage) in damages {

@@ -1,4 +1,5 @@
 //! The tests of applications in SQLite. `examples/bank` has those with processes.
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod commands;
 mod files;

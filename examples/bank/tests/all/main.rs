@@ -1,4 +1,5 @@
 //! The tests of the bank.
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 #[path = "../../src/bank.rs"]
 mod bank;
