@@ -9,6 +9,7 @@ use driftless_harness::{
 use driftless_sqlite::Sqlite;
 use driftless_sqlite::rusqlite::{Connection, OpenFlags};
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -218,6 +219,15 @@ fn each_acknowledged_transfer_exists_once_after_many_kills() {
     kill_under_load(30);
 }
 
+fn fill_for_a_while(filler: &Path) {
+    let (mut file, block) = (fs::File::create(filler).unwrap(), vec![1; 1 << 20]);
+    let error = std::iter::repeat_with(|| file.write_all(&block)).find_map(Result::err).unwrap();
+    assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+    drop(file);
+    thread::sleep(Duration::from_secs(2));
+    fs::remove_file(filler).unwrap();
+}
+
 /// Each member has a file system of its own, which another file fills for a while.
 #[test]
 #[ignore = "long: .ci/run runs it"]
@@ -243,12 +253,12 @@ fn each_acknowledged_transfer_exists_once_after_full_disks() {
     Load::check(&cluster, directory, |load| {
         for full in [&[1][..], &[2, 3], &[1, 2, 3]] {
             let fillers: Vec<_> = full.iter().map(|id| directory(*id).join("filler")).collect();
-            for filler in &fillers {
-                let filled = io::copy(&mut io::repeat(1), &mut fs::File::create(filler).unwrap());
-                assert_eq!(filled.unwrap_err().kind(), io::ErrorKind::StorageFull);
-            }
-            thread::sleep(Duration::from_secs(2));
-            fillers.iter().try_for_each(fs::remove_file).unwrap();
+            // A member waits only for ten seconds, so none may wait while the other disks are filled.
+            thread::scope(|scope| {
+                for filler in &fillers {
+                    scope.spawn(|| fill_for_a_while(filler));
+                }
+            });
             load.wait_for(100);
         }
     });

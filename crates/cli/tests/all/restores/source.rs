@@ -71,9 +71,10 @@ impl Source {
     pub(super) fn execute(&mut self, operation: &Operation) {
         let channel = self.channel.take().unwrap_or_else(|| self.connect());
         self.runtime.block_on(send(channel.clone(), operation.clone())).unwrap();
-        let users = self.model.now().users.revision;
+        let users = |model: &Model| (model.now().users.clone(), model.now().users.revision);
+        let before = users(&self.model);
         self.model.apply(operation);
-        self.channel = (self.model.now().users.revision == users).then_some(channel);
+        self.channel = (users(&self.model) == before).then_some(channel);
     }
 
     /// Waits until the member has a leader.
