@@ -24,7 +24,7 @@ static HAS_TEMPORARY_FILES: LazyLock<bool> = LazyLock::new(|| {
     Connection::open("").and_then(|connection| connection.execute_batch(spill)).is_ok()
 });
 
-/// What survives a power cut.
+/// The rule that decides which writes to the database survive a power cut.
 pub(crate) enum Durability {
     /// All that was synced.
     Real,

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// What the functions know.
+/// The inputs of the SQL functions that this crate replaces.
 #[derive(Default)]
 pub(crate) struct Inputs {
     /// Those of the command or migration that is running. Queries have none.

@@ -1,4 +1,4 @@
-//! What the library needs from an application, wherever its state is.
+//! The interface between the library and an application, whose state is a struct or a database.
 //!
 //! Sessions, timers, events and clients are written for a [`Backend`]. Its [`Store`] does what differs between a struct
 //! (`in_memory.rs`) and a database (`in_database/`).
@@ -96,7 +96,7 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), String>;
 }
 
-/// What a member of a simulation keeps for its state `A`, from one process to the next.
+/// The storage in which a simulated member keeps its state `A` across restarts.
 pub trait TestDisk<A>: Default + 'static {
     /// Whether the agreement on a version changes the stored state, so that simulations must include upgrades.
     const HAS_MIGRATIONS: bool;

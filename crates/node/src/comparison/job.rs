@@ -16,7 +16,7 @@ const ASIDE_PREFIX: &str = "corrupt-";
 /// The log removes files with this suffix when it is opened.
 const ASIDE_INCOMPLETE: &str = "corrupt.new";
 
-/// What a comparison needs from the state machine.
+/// The method of the state machine that freezes its state for a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freeze {
     /// [`StateMachine::snapshot`].

@@ -234,7 +234,7 @@ impl Snapshots {
         self.demanded_file = Some(least);
     }
 
-    /// Whether anybody waits for a further snapshot, checkpoint or copy.
+    /// Whether a request for a further snapshot, checkpoint or copy is pending.
     pub(crate) fn is_awaited(&self) -> bool {
         self.is_demanded() || self.wanted || self.demanded_file.is_some()
     }

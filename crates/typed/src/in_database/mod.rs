@@ -204,7 +204,7 @@ fn of_batch(why: String) -> Failure {
     Failure { command: None, why }
 }
 
-/// Replaces the content of the replica. After an error, nobody can read it.
+/// Replaces the content of the replica. After an error, all reads of the replica fail.
 fn change<A: Database, T>(
     state: &State<A>,
     change: impl FnOnce(&mut Replica<A>) -> Result<T, String>,
