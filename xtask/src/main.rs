@@ -57,7 +57,8 @@ Development commands of this workspace.
   cargo xtask paper --mutate [ID..] breaks every rule (or these), and checks that its test fails
   cargo xtask mutations [--write]   builds every mutation of the algorithm and the node, and checks
                                     that a test detects it; --write updates the catalogue of faults,
-                                    --node [NUMBERS] builds only those of xtask/node_mutations.toml
+                                    --node builds only those of xtask/node_mutations.toml, or those
+                                    with the numbers or descriptions that follow
   cargo xtask readme                checks the first commands of the README
   cargo xtask released-programs     compiles the examples of the last release and the programs of its
                                     manual with this version

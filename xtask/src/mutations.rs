@@ -254,7 +254,9 @@ fn test_node_mutations(
 ) -> Result<(), Failure> {
     let copy = Copy::new(workspace)?;
     let mut all = read(workspace)?;
-    all.retain(|it| only.is_empty() || only.contains(&it.number.to_string().as_str()));
+    all.retain(|it| {
+        only.is_empty() || only.iter().any(|&name| name == it.number.to_string() || name == it.what)
+    });
     // First without mutations, which needs only one build.
     let mut verdicts = BTreeMap::new();
     for mutation in &all {

@@ -103,6 +103,13 @@ impl Schedule {
         self.waking.remove(&group);
     }
 
+    /// The group's member is erased. It could never settle, so it would delay the others by a whole timeout.
+    pub(crate) fn forget(&mut self, group: GroupId) {
+        self.leaderless.remove(&group);
+        self.backlog.remove(&group);
+        self.waking.remove(&group);
+    }
+
     /// When a timer is due, or a waiting group may wake.
     pub(crate) fn deadline(&self) -> Option<Time> {
         if self.may_wake_leaderless() || self.may_wake_from_backlog() {

@@ -66,15 +66,15 @@ fn check_schema(connection: &Connection, schema: &[&str]) -> Result<()> {
     }
 }
 
-/// Stores `snapshot` durably beside the database, without the library's row `dropped`.
+/// Stores `snapshot` durably beside the database, with an empty value in the library's row `emptied`.
 pub(crate) fn receive(
     files: &Files,
     snapshot: &mut dyn Read,
-    dropped: &[u8],
+    emptied: &[u8],
     schema: &[&str],
 ) -> Result<()> {
     let received = store(files, snapshot).and_then(|file| {
-        adopt(&files.received(), dropped, schema)?;
+        adopt(&files.received(), emptied, schema)?;
         if files.is_real() {
             file.sync_all()?;
         }
@@ -105,7 +105,7 @@ fn store(files: &Files, snapshot: &mut dyn Read) -> Result<File> {
 }
 
 /// After a crash, the file is received again, so it needs no journal.
-fn adopt(file: &Path, dropped: &[u8], schema: &[&str]) -> Result<()> {
+fn adopt(file: &Path, emptied: &[u8], schema: &[&str]) -> Result<()> {
     let connection = Connection::open(file)?;
     connection.execute_batch("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF; BEGIN")?;
     check_schema(&connection, schema)?;
@@ -115,6 +115,6 @@ fn adopt(file: &Path, dropped: &[u8], schema: &[&str]) -> Result<()> {
             schema::record_migration(&connection, version, text)?;
         }
     }
-    connection.execute("DELETE FROM _driftless WHERE key = ?", [dropped])?;
+    connection.execute("REPLACE INTO _driftless VALUES (?, x'')", [emptied])?;
     Ok(connection.execute_batch("COMMIT")?)
 }

@@ -15,7 +15,7 @@ const OWN_TABLES: &str = "_driftless";
 /// Pragmas that describe the schema.
 const DESCRIBING_PRAGMAS: &[&str] =
     &["foreign_key_list", "index_info", "index_list", "index_xinfo", "table_info", "table_xinfo"];
-/// Full-text search and R-trees read these.
+/// Full-text search and R-trees read these, and name the database when they do.
 const PRAGMAS_OF_MODULES: &[&str] = &["data_version", "page_size"];
 /// These are stored in the database, so they reach all members.
 const STORED_PRAGMAS: &[&str] = &["application_id", "user_version"];
@@ -51,7 +51,11 @@ pub(crate) fn judge(
         action if table_of(action).is_some_and(is_own) => {
             Err("the tables whose names begin with _driftless belong to the library")
         }
-        Read { table_name: "dbstat", .. } => Err("dbstat differs between the members"),
+        Read { table_name: name, .. } | CreateVtable { module_name: name, .. }
+            if name.eq_ignore_ascii_case("dbstat") =>
+        {
+            Err("dbstat differs between the members")
+        }
         Select
         | Read { .. }
         | Insert { .. }
@@ -73,10 +77,10 @@ pub(crate) fn judge(
             let is_in =
                 |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(pragma_name));
             let is_read = pragma_value.is_none();
+            let names_database = context.database_name.is_some();
             match () {
-                () if is_in(DESCRIBING_PRAGMAS) || is_in(PRAGMAS_OF_MODULES) && is_read => {
-                    Ok(Allow)
-                }
+                () if is_in(DESCRIBING_PRAGMAS) => Ok(Allow),
+                () if is_in(PRAGMAS_OF_MODULES) && is_read && names_database => Ok(Allow),
                 () if is_in(STORED_PRAGMAS) && (is_read || is_migration) => Ok(Allow),
                 // `ALTER TABLE` checks the rows with it.
                 () if is_migration && is_in(&["quick_check"]) => Ok(Allow),

@@ -56,7 +56,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
     }
 
     fn clear(&mut self) -> Result<(), String> {
-        if self.has_schema() { self.reopen(Files::remove_database) } else { Ok(()) }
+        self.reopen(Files::remove_database)
     }
 
     fn mark_as_damaged(&self) {
@@ -143,8 +143,8 @@ impl<D: SqlApp> Database for Sqlite<D> {
         self.own(contents::fingerprint).map_err(|error| error.to_string())
     }
 
-    fn receive(&self, snapshot: &mut dyn Read, dropped: &[u8]) -> Result<(), String> {
-        arrivals::receive(self.files()?, snapshot, dropped, D::SCHEMA)
+    fn receive(&self, snapshot: &mut dyn Read, emptied: &[u8]) -> Result<(), String> {
+        arrivals::receive(self.files()?, snapshot, emptied, D::SCHEMA)
             .map_err(|error| format!("the snapshot cannot become the database: {error}"))
     }
 

@@ -10,7 +10,7 @@ pub(crate) type Put<'a> = dyn FnMut(Key, Option<&[u8]>) -> Result<(), String> + 
 pub(crate) enum Key {
     /// The counters, the time and the addresses for clients.
     Head,
-    /// The last entry, and the sidecar of the node.
+    /// The last entry, and the sidecar of the node. It is empty from a restore until the next batch.
     Position,
     Session(u64),
     /// An applied request, with its reply.

@@ -152,6 +152,7 @@ impl HostCore {
 
     fn erase_member(&mut self, group: GroupId) {
         assert!(self.arrivals.is_empty(), "an input could reach the next member of the group");
+        self.schedule.forget(group);
         let mut started = self.members.remove(&group);
         if let Some(member) = &mut started {
             member.on_dropped(&mut self.shared);

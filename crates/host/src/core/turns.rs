@@ -50,9 +50,8 @@ impl HostCore {
             }
         }
         while let Some(group) = self.schedule.next_to_wake(now) {
-            if let Some(turn) = self.turn_of(group) {
-                turn.member.on_left_backlog(turn.shared);
-            }
+            let turn = self.turn_of(group).expect("an erased member does not wait");
+            turn.member.on_left_backlog(turn.shared);
         }
     }
 

@@ -23,6 +23,19 @@ fn a_group_wakes_when_another_group_settles_or_times_out() {
 }
 
 #[test]
+fn erased_members_delay_nobody() {
+    let mut schedule = Schedule::new(1, 100);
+    for group in 1..=3 {
+        schedule.add_to_backlog(GroupId(group));
+    }
+    assert_eq!(wake(&mut schedule, 0), [1]);
+    schedule.add_leaderless(GroupId(2));
+    schedule.forget(GroupId(1));
+    schedule.forget(GroupId(2));
+    assert_eq!(wake(&mut schedule, 0), [3]);
+}
+
+#[test]
 fn leaderless_groups_wake_first_and_have_twice_the_limit() {
     let mut schedule = Schedule::new(1, 100);
     schedule.add_to_backlog(GroupId(1));

@@ -223,7 +223,8 @@ impl DiskState {
                 kept = &bytes[..bytes.len() * share / 100];
                 outcome = Err(errno.into());
             } else if self.faults.take_lost_write(&mut self.counters) {
-                return Ok(());
+                // The device loses the bytes, but the file system has taken their space.
+                return if growth > 0 { self.set_len(id, len as u64 + growth) } else { Ok(()) };
             } else if let Some(by) = self.faults.take_misdirected_write(&mut self.counters) {
                 offset = offset.saturating_add(by).min(len.saturating_sub(kept.len()));
             }

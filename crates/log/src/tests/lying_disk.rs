@@ -2,6 +2,7 @@
 //! confirms that the lost one was durable, opening the log reports the damage.
 
 use super::basics::{GROUP, create, identity, members, open, options, record};
+use crate::disk::{Disk, DiskFile};
 use crate::memory::{Counters, MemoryDisk};
 use crate::{Log, OpenError, Options, ReadError, verify};
 use driftless_raft::{Index, Position};
@@ -40,6 +41,17 @@ fn a_lost_last_write_is_detected_after_a_mark() {
     log.idle().unwrap();
     drop(log);
     assert!(matches!(Log::open(disk, None, options()), Err(OpenError::Damaged(_))));
+}
+
+#[test]
+fn a_lost_write_still_reserves_its_space() {
+    let disk = MemoryDisk::new();
+    let mut file = disk.create("file").unwrap();
+    disk.lose_writes(1);
+    file.write_at(&[1; 100], 0).unwrap();
+    let mut content = [1; 100];
+    file.read_at(&mut content, 0).unwrap();
+    assert_eq!(content, [0; 100]);
 }
 
 #[test]

@@ -11,6 +11,9 @@ pub(crate) enum ChangeObstacle {
     StateDiverged,
     /// The change adds a member that was removed.
     AddsRemovedMember,
+    /// The change would replace a re-admitted disk by one that has not called this leader. It may be a late repeat of
+    /// an earlier re-admission, after which the members would refuse the present disk and accept a lost one.
+    DiskHasNotCalled,
     /// The log does not name the initial members yet.
     FoundersNotInLog,
     /// A learner has nothing to store, so its disk may hang unnoticed (`disk_probes.rs`).
@@ -28,6 +31,7 @@ impl ChangeObstacle {
             Self::LastChangeNotApplied
             | Self::StateDiverged
             | Self::AddsRemovedMember
+            | Self::DiskHasNotCalled
             | Self::FoundersNotInLog => ChangeRefusal::ChangeOpen { at: last_change },
             Self::LearnerIsIdle | Self::AwaitsAnswers => ChangeRefusal::AwaitsAnswers,
         }

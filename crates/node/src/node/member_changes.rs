@@ -138,6 +138,8 @@ impl Node {
             Some(ChangeObstacle::StateDiverged)
         } else if changes.iter().filter_map(added).any(|id| members.is_removed(id)) {
             Some(ChangeObstacle::AddsRemovedMember)
+        } else if changes.iter().any(|change| self.readmits_absent_disk(change)) {
+            Some(ChangeObstacle::DiskHasNotCalled)
         } else if !members.is_founded() && !self.has_founders_in_log() {
             Some(ChangeObstacle::FoundersNotInLog)
         } else if forced {
@@ -147,6 +149,15 @@ impl Node {
             let lacks_answers = self.changes.confirmation.must_wait(now, &self.raft, changes);
             probe.or(lacks_answers.then_some(ChangeObstacle::AwaitsAnswers))
         }
+    }
+
+    /// Whether `change` replaces a re-admitted disk by one that does not wait here.
+    fn readmits_absent_disk(&self, change: &Change) -> bool {
+        let &Change::Readmit { id, incarnation } = change else { return false };
+        let in_force = self.raft.membership();
+        let replaces = in_force.readmitted.get(&id).is_some_and(|disk| *disk != incarnation);
+        let waits = self.peers.identities.waiting(in_force).any(|disk| disk == (id, incarnation));
+        in_force.contains(id) && replaces && !waits
     }
 
     /// Handles a change that another member requests.

@@ -199,6 +199,29 @@ async fn a_damaged_database_is_replaced_by_that_of_the_others() {
 }
 
 #[tokio::test]
+async fn a_sole_member_keeps_a_database_that_has_lost_a_row_of_the_library() {
+    for key in ["00", "01"] {
+        let cluster = Cluster::of(1);
+        let member: Member = start(&cluster, 1);
+        fill(&member).await;
+        stop(&member).await;
+        let file = database(&cluster, 1);
+        let delete = format!("DELETE FROM _driftless WHERE key = x'{key}'");
+        Connection::open(&file).unwrap().execute_batch(&delete).unwrap();
+
+        for _ in 0..2 {
+            let why = match builder::<FIRST>(&cluster, 1).start() {
+                Ok(member) => failure(&member.handle()).await,
+                Err(error) => error.to_string(),
+            };
+            assert!(why.contains("has lost data"), "{why}");
+        }
+        let kept = Connection::open(file.with_file_name("damaged.sqlite")).unwrap();
+        assert_eq!(kept.query_row("SELECT count(*) FROM notes", [], |row| row.get(0)), Ok(32));
+    }
+}
+
+#[tokio::test]
 async fn a_database_of_another_cluster_or_program_is_refused_and_kept() {
     let [short, long] = [Cluster::of(1), Cluster::of(1)];
     for (cluster, commands) in [(&short, 1), (&long, 30)] {

@@ -42,7 +42,7 @@ pub trait Database: BackendTypes {
     /// Replaces the database with an empty one.
     fn clear(&mut self) -> Result<(), String>;
 
-    /// The content is damaged. The next start replaces it.
+    /// The content is damaged. The next [`Database::open`] sets it aside.
     fn mark_as_damaged(&self);
 
     /// Visits the rows of the library, ordered by their keys.
@@ -89,8 +89,8 @@ pub trait Database: BackendTypes {
     /// A hash of the application's data, also within a transaction.
     fn fingerprint(&self) -> Result<u64, String>;
 
-    /// Stores a snapshot beside the database, without the library's row `dropped`.
-    fn receive(&self, snapshot: &mut dyn Read, dropped: &[u8]) -> Result<(), String>;
+    /// Stores a snapshot beside the database, with an empty value in the library's row `emptied`.
+    fn receive(&self, snapshot: &mut dyn Read, emptied: &[u8]) -> Result<(), String>;
 
     /// Replaces the database with the received one. After a crash in between, it may be empty.
     fn install(&mut self) -> Result<(), String>;

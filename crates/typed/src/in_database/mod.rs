@@ -21,7 +21,7 @@ use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use stored_rows::{load, save};
+use stored_rows::{Progress, load, save};
 
 /// The [`Backend::Store`](crate::Backend) of a [`Database`].
 pub struct InDatabase<A: Database> {
@@ -117,13 +117,17 @@ impl<A: Database> Store<A> for InDatabase<A> {
         self.state = Some(state.clone());
         change(state, |replica| {
             self.syncer = replica.app.open(directory)?;
-            if let Some(durable) = load(replica)? {
-                return Ok(durable);
+            match load(replica)? {
+                Progress::At(durable) => return Ok(durable),
+                // The member still has the snapshot, and restores it again.
+                Progress::Restored => replica.app.clear()?,
+                // This may be the only copy of the data, so it is set aside.
+                Progress::Unknown => {
+                    replica.app.mark_as_damaged();
+                    self.syncer = replica.app.open(directory)?;
+                }
             }
-
-            // Data without a position is left by a restore, which the member will repeat.
-            replica.app.clear()?;
-            load(replica).map(Option::unwrap_or_default)
+            load(replica).map(|_| Durable::default())
         })
     }
 

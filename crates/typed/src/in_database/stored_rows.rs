@@ -22,6 +22,15 @@ struct Head {
     addresses: BTreeMap<u64, ClientAddress>,
 }
 
+/// How far a database has applied the log.
+pub(super) enum Progress {
+    At(Durable),
+    /// It has the content of a snapshot, and no batch has followed.
+    Restored,
+    /// It has data, but lacks a row that each batch writes.
+    Unknown,
+}
+
 /// Writes what a batch has changed, and its position.
 pub(super) fn save<A: Database>(replica: &mut Replica<A>, durable: &Durable) -> Result<(), String> {
     let Replica { version, steps, agenda, sessions, addresses, app, .. } = replica;
@@ -57,12 +66,14 @@ fn encode_timer<A: Database>(command: &A::Command) -> Result<Vec<u8>, String> {
     Ok(value)
 }
 
-/// Replaces the library's part of `replica` with the stored one. Returns the position, if the database has one.
-pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Option<Durable>, String> {
+/// Replaces the library's part of `replica` with the stored one.
+pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, String> {
     let mut head = Head::default();
     let (mut agenda, mut sessions) =
         (Agenda::in_rows(head.clock), Sessions::in_rows(&head.sessions));
-    let mut durable = None;
+    let mut has_head = false;
+    let mut progress =
+        if replica.app.has_schema() { Progress::Unknown } else { Progress::At(Durable::default()) };
     let damaged = || {
         replica.app.mark_as_damaged();
         "the sessions or timers in the database are damaged: restart this member, which then gets the \
@@ -74,13 +85,17 @@ pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Option<Durab
             Key::Head => {
                 let encoded = value.strip_prefix(&[FORMAT]).ok_or_else(|| foreign("database"))?;
                 head = decode_strictly(encoded).map_err(|_| damaged())?;
+                has_head = true;
                 (agenda, sessions) =
                     (Agenda::in_rows(head.clock), Sessions::in_rows(&head.sessions));
             }
+            Key::Position if value.is_empty() => progress = Progress::Restored,
+            Key::Position if !has_head => progress = Progress::Unknown,
             Key::Position => {
                 let mut number = || value.try_get_u64_le().map_err(|_| damaged());
                 let position = AppliedPosition { term: number()?, index: number()? };
-                durable = Some(Durable { position, sidecar: Bytes::copy_from_slice(value) });
+                progress =
+                    Progress::At(Durable { position, sidecar: Bytes::copy_from_slice(value) });
             }
             Key::Timer(due_us, number) => {
                 let writer = value.try_get_u32_le().map_err(|_| damaged())?;
@@ -96,5 +111,5 @@ pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Option<Durab
     (replica.version, replica.has_begun, replica.steps) =
         (head.version, replica.app.has_schema(), head.steps);
     (replica.agenda, replica.sessions, replica.addresses) = (agenda, sessions, head.addresses);
-    Ok(durable)
+    Ok(progress)
 }

@@ -1,6 +1,7 @@
 //! Membership changes, with lost messages and with leaders that crash during a change.
 
 use super::cluster::{Cluster, elected, options};
+use super::member::TestMember;
 use crate::port::{
     Answer, ClientRequest, Event, MemberChange, NodeOptions, RequestError, RequestToken, StopReason,
 };
@@ -527,4 +528,26 @@ fn a_member_that_has_hung_a_moment_ago_does_not_count_for_a_change() {
     cluster.advance(2_000_000);
     let refusal = RequestError::Change(ChangeRefusal::QuorumUnreachable);
     assert_eq!(cluster.answer(leader, 1), Some(&Answer::Refused(refusal)));
+}
+
+#[test]
+fn a_late_readmission_does_not_undo_a_newer_one() {
+    let mut cluster = elected(3, options);
+    let (leader, followers) = (cluster.leader(), cluster.followers());
+    let id = NodeId(followers[0]);
+    for incarnation in [71, 72] {
+        cluster.kill(id.0);
+        let mut member = TestMember::new(id.0, false);
+        (member.incarnation, member.disk.replacement) = (incarnation, true);
+        cluster.members.insert(id.0, member);
+        cluster.start(id.0);
+        cluster.change(followers[1], incarnation, &[Change::Readmit { id, incarnation }], &[]);
+        cluster.assert_changed(followers[1], incarnation);
+    }
+
+    cluster.change(followers[1], 1, &[Change::Readmit { id, incarnation: 71 }], &[]);
+    cluster.advance(21_000_000);
+    assert_eq!(cluster.answer(followers[1], 1), Some(&Answer::Refused(RequestError::TimedOut)));
+    let in_force = cluster.members[&leader].node.as_ref().unwrap().raft().membership();
+    assert_eq!(in_force.readmitted[&id], 72);
 }
