@@ -204,6 +204,23 @@ fn a_learner_is_promoted_only_if_it_is_up_and_caught_up() {
     assert!(!is_promoted(me));
 }
 
+#[test]
+fn a_learner_is_not_promoted_for_entries_that_it_has_not_stored() {
+    let mut me = with_learner();
+    let sent_through = |last| Input::Sent { to: DAVE, term: Term(1), last: Index(last), bytes: 1 };
+    me.step(sent_through(1));
+    me.hear(DAVE, stored(1, 1));
+    me.step(Input::Propose { count: 1 });
+    me.sync();
+    me.use_permissions();
+    me.step(sent_through(2));
+    me.hear(BOB, stored(1, 2));
+    me.hear(DAVE, heard_by(1, 1));
+    let (_, dave) = me.raft.followers().find(|(id, _)| *id == DAVE).unwrap();
+    assert_eq!((me.raft.commit_index(), dave.next_index()), (Index(2), Index(3)));
+    assert!(!is_promoted(me));
+}
+
 /// The member to which a leader with a stalled disk transfers its leadership. Bob has stored two of
 /// three entries, and Carol one. `responded` says how many microseconds ago each of them responded,
 /// if at all.
