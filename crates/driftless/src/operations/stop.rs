@@ -16,7 +16,7 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// The handover may take half of `limit`. If the state is not saved within `limit`, the member stops anyway, and its
     /// next start replays the log. The call then does not wait for a state that is still being encoded, but
-    /// [`ended`](Self::ended) does.
+    /// [`ended`](Self::ended) does. A limit below five seconds can be exceeded by up to half a second.
     pub async fn stop_gracefully(self, limit: Duration) {
         let times = StopTimes::of(self.with_timeout(limit).deadline());
         until(times.handed_over, self.hand_over(times.handed_over)).await;
