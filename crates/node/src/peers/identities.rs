@@ -19,10 +19,24 @@ pub(crate) struct PeerIdentities {
     persisted: BTreeMap<NodeId, KnownPeer>,
     /// Peers whose identity is not persisted yet. Their messages are not accepted before it is.
     unpersisted: BTreeMap<NodeId, KnownPeer>,
-    /// Members that returned with another disk, and its incarnation.
-    lost: BTreeMap<NodeId, u64>,
+    /// Members that returned with another disk.
+    lost: BTreeMap<NodeId, Replacement>,
     /// Peers with a replaced disk that were accepted because they were no members, and its incarnation.
     replaced_non_members: BTreeMap<NodeId, u64>,
+}
+
+/// A new disk that has called this member.
+#[derive(Clone, Copy, Debug)]
+struct Replacement {
+    incarnation: u64,
+    /// The re-admitted disk of its member at the time of the call. After another re-admission, the call is outdated.
+    replaces: Option<u64>,
+}
+
+impl Replacement {
+    fn waits(self, id: NodeId, in_force: &Membership) -> bool {
+        in_force.contains(id) && in_force.readmitted.get(&id).copied() == self.replaces
+    }
 }
 
 impl PeerIdentities {
@@ -45,7 +59,8 @@ impl PeerIdentities {
         let is_readmitted = readmitted == Some(&disk.incarnation);
         let is_member = in_force.contains(id);
         if disk.origin == DiskOrigin::Replacement && is_member && !is_readmitted {
-            self.lost.insert(id, disk.incarnation);
+            let replaces = readmitted.copied();
+            self.lost.insert(id, Replacement { incarnation: disk.incarnation, replaces });
             return Some(HelloRefusal::Incarnation);
         }
         // The cluster has re-admitted the peer with this disk, perhaps by an entry that is still
@@ -209,15 +224,14 @@ impl PeerIdentities {
 
     /// Members that returned with another disk and wait to be re-admitted, and its incarnation.
     pub(crate) fn lost(&mut self, in_force: &Membership) -> Vec<(NodeId, u64)> {
-        self.lost = self.waiting(in_force).collect();
+        self.lost.retain(|id, disk| disk.waits(*id, in_force));
         self.waiting(in_force).collect()
     }
 
     /// The members that wait to be re-admitted, with their incarnations.
     pub(crate) fn waiting(&self, in_force: &Membership) -> impl Iterator<Item = (NodeId, u64)> {
-        self.lost.iter().map(|(id, incarnation)| (*id, *incarnation)).filter(|(id, incarnation)| {
-            in_force.contains(*id) && in_force.readmitted.get(id) != Some(incarnation)
-        })
+        let waiting = self.lost.iter().filter(|(id, disk)| disk.waits(**id, in_force));
+        waiting.map(|(id, disk)| (*id, disk.incarnation))
     }
 
     /// The member was re-admitted, or cannot be.

@@ -195,6 +195,20 @@ fn a_replaced_disk_is_accepted_after_its_readmission() {
     assert!(call_with(&mut behind, &group, 14, readmitted(9)));
 }
 
+#[test]
+fn a_replaced_disk_must_call_again_after_the_readmission_of_another_one() {
+    let (mut b, mut group) = (links(B, 22, &[(A, 11)]), Group::new());
+    let mut replacement = hello(12);
+    replacement.disk.origin = DiskOrigin::Replacement;
+    assert!(!is_accepted(&mut b, &group, replacement.clone()));
+
+    let readmit = driftless_raft::Change::Readmit { id: A, incarnation: 13 };
+    group.in_force = group.in_force.changed(&[readmit]).unwrap();
+    assert_eq!(b.identities.waiting(&group.in_force).next(), None);
+    assert!(!is_accepted(&mut b, &group, replacement));
+    assert_eq!(b.identities.waiting(&group.in_force).next(), Some((A, 12)));
+}
+
 /// A peer that lags may not know of the re-admission yet, and refuse the member. The member
 /// continues as long as the other peers form a quorum.
 #[test]

@@ -127,7 +127,10 @@ impl<A: Database> Store<A> for InDatabase<A> {
                     self.syncer = replica.app.open(directory)?;
                 }
             }
-            load(replica).map(|_| Durable::default())
+            match load(replica)? {
+                Progress::At(empty) => Ok(empty),
+                _ => Err("the database is damaged, and cannot be set aside: check the disk".into()),
+            }
         })
     }
 
