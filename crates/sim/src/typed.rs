@@ -72,7 +72,8 @@ pub fn simulate<A: Backend>(
 ) -> Result<(), SimulationError> {
     let invariant: Arc<Invariant<A>> = Arc::new(invariant);
     let campaign = Campaign::new(seeds.start, seeds.end.saturating_sub(seeds.start));
-    let run = |scenario| typed_world(scenario, &command, invariant.clone()).run();
+    let upgrades = TestDiskOf::<A>::HAS_MIGRATIONS;
+    let run = |scenario| typed_world(scenario, &command, invariant.clone(), upgrades).run();
     let first = campaign.run_scenarios(run, |_| {}).failures.into_iter().next();
     first.map_or(Ok(()), |(seed, failure)| Err(SimulationError { seed, failure }))
 }
@@ -112,25 +113,33 @@ impl fmt::Debug for SimulationError {
 /// About so many commands come from the members' own processes in a run.
 const COMMANDS: u64 = 200;
 
-/// A simulation in which each group runs `A`, with remote clients. The arguments are those of [`simulate`].
+/// A simulation in which each group runs `A`, with remote clients. If it `upgrades`, half of the runs begin with the
+/// previous version of `A`. The other arguments are those of [`simulate`].
 pub fn typed_world<A: Backend>(
     mut scenario: Scenario,
     command: &dyn Fn(&mut Random) -> A::Command,
     invariant: Arc<Invariant<A>>,
+    upgrades: bool,
 ) -> World<'_, Typed<A>, impl Workload<Typed<A>> + use<'_, A>> {
     fit_to_any_app(&mut scenario);
     let violated = Violated::default();
     let (shared, seed) = (violated.clone(), scenario.seed);
     let callers = move || {
         let ledger = Arc::new(Mutex::new(Ledger { violated: shared.clone(), ..Ledger::default() }));
-        Callers { command, invariant: invariant.clone(), ledger, sent: 0, disks: Disks::new(seed) }
+        Callers {
+            command,
+            invariant: invariant.clone(),
+            ledger,
+            sent: 0,
+            disks: Disks::new(seed, upgrades),
+        }
     };
     World::of_groups(scenario, callers).comparing().reporting(violated).with_remote_clients(
         |callers| {
             Box::new(Callers {
                 invariant: callers.invariant.clone(),
                 ledger: callers.ledger.clone(),
-                disks: Disks::new(0),
+                disks: Disks::new(0, false),
                 ..*callers
             })
         },
@@ -180,9 +189,9 @@ struct Disks<A: Backend> {
 }
 
 impl<A: Backend> Disks<A> {
-    fn new(seed: u64) -> Self {
+    fn new(seed: u64, upgrades: bool) -> Self {
         let mut random = Random::new(seed ^ 0x6469_736b);
-        let can_upgrade = TestDiskOf::<A>::HAS_MIGRATIONS && A::RULES.version > 0;
+        let can_upgrade = upgrades && A::RULES.version > 0;
         let started = (can_upgrade && random.chance(1, 2)).then(BTreeSet::new);
         Self { of_members: BTreeMap::new(), started, random }
     }
@@ -407,7 +416,7 @@ mod tests {
     fn a_check_inside_the_state_machine_can_point_to_driftless() {
         let failure_with = |property: Option<Property>| {
             let violated = Violated::default();
-            let world = typed_world::<Idle>(Scenario::draw(1), &|_| 0, Arc::new(|_| false));
+            let world = typed_world::<Idle>(Scenario::draw(1), &|_| 0, Arc::new(|_| false), false);
             if let Some(property) = property {
                 violated.get_or_init(|| property);
             }

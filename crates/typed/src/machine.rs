@@ -51,8 +51,7 @@ impl<A: Backend> Typed<A> {
     /// A machine in the initial state. A member restores the current state from its disk.
     pub fn new() -> Self {
         let replica = Replica::new(A::Store::empty());
-        let initial = A::Store::initial_state(&replica.app)
-            .map(|state| Entry::Begin { writer: A::RULES.version, state: &state }.encode());
+        let initial = initial_entry(&replica.app, A::RULES.version);
         let (feed, facts) = Default::default();
         let state = Arc::new(State { replica: RwLock::new(Ok(replica)), feed, facts });
         Self {
@@ -174,6 +173,10 @@ pub fn inspected<A: Backend>(
     Typed { inspect: Some(Box::new(inspect)), ..machine }
 }
 
+fn initial_entry<A: Backend>(app: &A, writer: u32) -> Option<Bytes> {
+    A::Store::initial_state(app).map(|state| Entry::Begin { writer, state: &state }.encode())
+}
+
 /// Lets a machine of a simulation use `disk`. If it `is_older`, it supports only the previous version.
 pub fn on_test_disk<A: Backend>(
     mut machine: Typed<A>,
@@ -182,11 +185,10 @@ pub fn on_test_disk<A: Backend>(
 ) -> Typed<A> {
     if let Ok(replica) = &mut *machine.reader.state.replica.write() {
         disk.attach(&mut replica.app);
-    }
-    if is_older {
-        machine.newest_version = machine.newest_version.saturating_sub(1);
-        machine.initial =
-            Some(Entry::Begin { writer: machine.newest_version, state: &[] }.encode());
+        if is_older {
+            machine.newest_version = machine.newest_version.saturating_sub(1);
+            machine.initial = initial_entry(&replica.app, machine.newest_version);
+        }
     }
     machine
 }

@@ -11,6 +11,9 @@ const ACCOUNTS: usize = 4;
 #[derive(Default, Serialize, Deserialize)]
 pub(crate) struct Bank {
     balances: [i64; ACCOUNTS],
+    /// The transfers since the agreement on version 1.
+    #[serde(default)]
+    counted: u64,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -35,11 +38,14 @@ impl App for Bank {
     /// The new balance of the payer, unless the transfer is delayed.
     type Reply = Option<i64>;
 
+    const VERSION: u32 = 1;
+
     fn apply(&mut self, mut transfer: Transfer, context: &mut Context<Self>) -> Option<i64> {
         if let Some(delay) = transfer.delay.take() {
             context.after(delay, transfer);
             return None;
         }
+        self.counted += u64::from(context.version() >= 1);
         self.balances[transfer.from] -= transfer.amount;
         self.balances[transfer.to] += transfer.amount;
         context.emit(transfer.to.to_string(), &self.balances[transfer.to]);

@@ -72,7 +72,9 @@ pub fn run_store(scenario: Scenario, run: StoreRun<'_>) -> Outcome {
 
 /// Simulates the typed state machine, as `simulate` does. The members may be hosts.
 pub fn run_bank(scenario: Scenario, narrate: Option<fn(&str)>) -> Outcome {
-    let world = typed_world(scenario, &bank::draw_command, Arc::new(Bank::is_balanced));
+    // Hosts have their own procedure for an upgrade.
+    let upgrades = scenario.host_settings.is_none();
+    let world = typed_world(scenario, &bank::draw_command, Arc::new(Bank::is_balanced), upgrades);
     match narrate {
         Some(narrate) => world.narrated(Box::new(narrate)).run(),
         None => world.run(),

@@ -17,7 +17,7 @@ fn run(scenario: Scenario) -> Outcome {
         return World::of_groups(scenario, || Clients::with_padding(600)).run();
     }
     let command = |random: &mut Random| Command::Text("-".repeat(random.below(800) as usize));
-    typed_world::<Queue>(scenario, &command, Arc::new(|_| true)).run()
+    typed_world::<Queue>(scenario, &command, Arc::new(|_| true), false).run()
 }
 
 /// Runs the seeds until one fails.
