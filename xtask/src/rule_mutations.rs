@@ -14,8 +14,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The packages in the copy: those that cite rules, their dependencies, and the simulator.
-const COPIED: [&str; 8] = [
+/// The packages in the copy: those that cite rules or have mutations, and the packages that their tests need.
+const COPIED: [&str; 13] = [
     "crates/raft",
     "crates/codec",
     "crates/machine",
@@ -23,6 +23,11 @@ const COPIED: [&str; 8] = [
     "crates/node",
     "crates/host",
     "crates/typed",
+    "crates/url",
+    "crates/tls",
+    "crates/harness",
+    "crates/driftless",
+    "crates/sqlite",
     SIMULATOR,
 ];
 
