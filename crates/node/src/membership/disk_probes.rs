@@ -12,6 +12,10 @@ use std::collections::BTreeMap;
 /// After this many election timeouts, the algorithm has noticed a learner that lacks the entry, and decides itself.
 const WAIT_TIMEOUTS: u64 = 2;
 
+/// While a learner lacks its entry, the probes of its change count for this many further election timeouts. Otherwise each
+/// request would append another entry, and a slow disk would never have them all.
+const SLOW_DISK_TIMEOUTS: u64 = 10;
+
 /// The last probe of each learner.
 #[derive(Debug, Default)]
 pub(crate) struct DiskProbes(BTreeMap<NodeId, Probe>);
@@ -20,6 +24,7 @@ pub(crate) struct DiskProbes(BTreeMap<NodeId, Probe>);
 struct Probe {
     term: Term,
     began_at: Time,
+    counts_until: Time,
     /// The last entry that the learner had stored then.
     after: Index,
 }
@@ -32,15 +37,13 @@ impl DiskProbes {
         leader: &Raft,
         changes: &[Change],
     ) -> Option<ChangeObstacle> {
-        // A probe counts for long enough that the repeated request can pass all other obstacles.
-        let wait_us = WAIT_TIMEOUTS * leader.config().election_timeout_us;
-        let counts_us = 2 * (wait_us + RETRY_AFTER_US);
-        self.0.retain(|_, probe| {
-            probe.term == leader.term() && now.since(probe.began_at) < counts_us
-        });
+        let timeout_us = leader.config().election_timeout_us;
+        let wait_us = WAIT_TIMEOUTS * timeout_us;
+        self.0.retain(|_, probe| probe.term == leader.term() && now < probe.counts_until);
 
         let mut has_idle_learner = false;
         let mut is_waiting = false;
+        let mut lacks_entry = false;
         for (id, progress) in leader.followers() {
             let is_promoted = changes.contains(&Change::Promote(id))
                 && leader.membership().learners.contains(&id);
@@ -51,9 +54,21 @@ impl DiskProbes {
             let stored = progress.match_index();
             let probe = self.0.entry(id).or_insert_with(|| {
                 has_idle_learner |= stored == leader.last().index;
-                Probe { term: leader.term(), began_at: now, after: stored }
+                Probe { term: leader.term(), began_at: now, counts_until: now, after: stored }
             });
+            lacks_entry |= stored <= probe.after;
             is_waiting |= stored <= probe.after && now.since(probe.began_at) < wait_us;
+        }
+
+        let of_change =
+            self.0.iter_mut().filter(|(id, _)| changes.contains(&Change::Promote(**id)));
+        for (_, probe) in of_change {
+            probe.counts_until = if lacks_entry {
+                now.after(SLOW_DISK_TIMEOUTS * timeout_us)
+            } else {
+                // This is long enough that the repeated request can pass all other obstacles.
+                probe.counts_until.min(now.after(2 * (wait_us + RETRY_AFTER_US)))
+            };
         }
 
         if has_idle_learner {

@@ -72,6 +72,24 @@ fn an_idle_learner_is_promoted_only_if_its_disk_works() {
     }
 }
 
+#[test]
+fn an_idle_learner_with_a_slow_disk_is_promoted_by_the_second_request() {
+    for sync_us in [3 * SECOND, 6 * SECOND, 9 * SECOND] {
+        let mut cluster = with_learner();
+        hang(&mut cluster, 2);
+        cluster.change(1, 2, &[Change::Promote(LEARNER)], &[]);
+        cluster.advance(sync_us);
+        let waiting = cluster.members.get_mut(&2).unwrap().stalled.as_mut().unwrap();
+        cluster.queue.extend(waiting.drain(..).map(|done| (2, Event::Log(done))));
+        cluster.settle();
+        cluster.advance(SECOND);
+
+        cluster.change(1, 3, &[Change::Promote(LEARNER)], &[]);
+        cluster.advance(SECOND / 2);
+        assert!(cluster.running(1).raft().membership().is_voter(LEARNER), "{sync_us}");
+    }
+}
+
 /// The learner never has all committed entries, because each sync ends a fixed time after its beginning.
 #[test]
 fn a_slow_learner_is_promoted_under_steady_load_unless_it_is_ten_timeouts_behind() {
