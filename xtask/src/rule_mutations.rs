@@ -27,12 +27,14 @@ const COPIED: [&str; 13] = [
     "crates/tls",
     "crates/harness",
     "crates/driftless",
-    "crates/sqlite",
+    SQLITE,
     SIMULATOR,
 ];
 
 /// The simulator, which is too slow without optimisation.
 const SIMULATOR: &str = "crates/sim";
+/// Its mutations are tested in the simulator too.
+const SQLITE: &str = "crates/sqlite";
 
 /// The maximum time of a test. A test that hangs does not count as failed.
 const TEST_SECONDS_MAX: u64 = 180;
@@ -184,7 +186,7 @@ impl Copy {
     }
 
     pub(crate) fn test(&self, test: &NamedTest<'_>) -> Result<Verdict, Failure> {
-        let opt_level = if test.folder == SIMULATOR { "2" } else { "0" };
+        let opt_level = if [SIMULATOR, SQLITE].contains(&test.folder) { "2" } else { "0" };
         let built = Command::new(std::env::var("CARGO").unwrap_or("cargo".to_owned()))
             .args(["test", "--quiet", "--no-run", "--message-format=json-render-diagnostics"])
             .args(["--package", test.package])
