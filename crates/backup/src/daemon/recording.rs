@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// The time between two checks while the cluster changes, and while it does not.
@@ -42,6 +43,8 @@ pub(super) struct Recording<'a> {
     log_bytes: Cell<u64>,
     /// When a later download has shown that the last snapshot still has the current users.
     users_confirmed_at: Cell<Option<Instant>>,
+    /// Asks for a check after a snapshot, because only a check ends an interruption.
+    has_new_snapshot: Notify,
 }
 
 /// A snapshot that was received.
@@ -82,6 +85,7 @@ impl<'a> Recording<'a> {
             last_snapshot,
             log_bytes: Cell::new(0),
             users_confirmed_at: Cell::new(None),
+            has_new_snapshot: Notify::new(),
         };
         if !is_continued {
             recording.saved(revision, snapshot);
@@ -135,6 +139,7 @@ impl<'a> Recording<'a> {
             tokio::select! {
                 next = self.receive(&mut revisions), if received.is_none() => received = Some(next?),
                 () = sleep_until(began + CHECK_INTERVAL_MAX) => {}
+                () = self.has_new_snapshot.notified() => {}
                 _ = stopping.wait_for(|is_stopping| *is_stopping) => {}
             }
         }
@@ -199,7 +204,8 @@ impl<'a> Recording<'a> {
                 Err(FailureScope::Request(_)) => {
                     attempt_at = Instant::now() + self.backup.next_backoff();
                 }
-                taken => taken?,
+                Err(failure) => return Err(failure),
+                Ok(()) => self.has_new_snapshot.notify_one(),
             }
         }
     }

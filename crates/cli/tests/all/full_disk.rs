@@ -139,5 +139,8 @@ fn a_backup_reports_its_full_disk_and_recovers_when_old_files_expire() {
     backup.expect("No space left");
     eventually("the check fails", || (!verifies()).then_some(()));
     backup.expect("saved a snapshot");
+    // The disk is full again a second later, so the interruption must end at once, although the cluster is idle.
+    let next_line = backup.expect("");
+    assert!(next_line.contains("the backup works again"), "{next_line}");
     eventually("the check passes", || verifies().then_some(()));
 }
