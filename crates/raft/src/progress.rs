@@ -47,8 +47,10 @@ pub struct Progress {
     pub(crate) snapshot_lag: u64,
     /// The only member that may send the follower a snapshot: the one that began to, as long as
     /// it makes progress, and then the leader itself. `None` if no member has begun to since
-    /// the follower last kept up.
+    /// the follower last kept up, or if the leader has nothing to send.
     pub(crate) snapshot_sender: Option<NodeId>,
+    /// The member that was asked last to send a snapshot, since the follower last kept up.
+    pub(crate) last_delegate: Option<NodeId>,
     /// For a learner: how closely it follows the committed entries.
     pub(crate) rounds: LearnerRounds,
 }
@@ -152,6 +154,7 @@ impl Progress {
             partial: None,
             snapshot_lag: 0,
             snapshot_sender: None,
+            last_delegate: None,
             rounds: LearnerRounds::default(),
         }
     }
@@ -204,7 +207,7 @@ impl Progress {
         }
         if agrees && !matches!(self.flow, Flow::Replicate(_)) {
             self.flow = Flow::Replicate(Window::default());
-            self.snapshot_sender = None;
+            (self.snapshot_sender, self.last_delegate) = (None, None);
         }
     }
 
@@ -229,6 +232,11 @@ impl Progress {
     pub(crate) fn awaits_snapshot(&self) -> bool {
         matches!(self.flow, Flow::Snapshot(Delivery::AwaitAnswerAfter(after))
             if self.round_heard > after)
+    }
+
+    /// The part of a snapshot that the follower has, if that snapshot covers `least`.
+    pub(crate) fn resumable(&self, least: Index) -> Option<(Position, u64)> {
+        self.partial.filter(|(snapshot, _)| snapshot.index >= least)
     }
 
     /// Whether `sender` is sending the follower a snapshot.

@@ -51,12 +51,13 @@ impl Leader {
             progress.snapshot_sender = Some(sender);
             progress.flow =
                 Flow::Snapshot(Delivery::UnderWay { moved_at: context.now(), moved: false });
-            let resume = progress.partial.filter(|(snapshot, _)| snapshot.index >= least);
+            let resume = progress.resumable(least);
             if sender == me {
                 let witness = log_terms.membership().is_witness(to);
                 let leader = me;
                 context.effect(Effect::SendSnapshot { to, term, leader, least, resume, witness });
             } else {
+                progress.last_delegate = Some(sender);
                 context.note(|| Note::SnapshotDelegated { follower: to, sender });
                 let resume = resume.unwrap_or_default();
                 context.send(sender, Message::DelegateSnapshot { term, to, least, resume });
@@ -100,6 +101,11 @@ impl Leader {
             }
             DelegateReport::Ended(SnapshotOutcome::Failed) => {
                 progress.snapshot_failed(me, self.round);
+                // The leader may have no space for a snapshot. Another sender could not resume its transfer.
+                let least = server.log_terms.base().index;
+                if sender == me && progress.resumable(least).is_none() {
+                    progress.snapshot_sender = None;
+                }
             }
         }
     }
@@ -177,12 +183,14 @@ impl Leader {
     /// because they have no other work. If there is no such member, it is the leader,
     /// `config.id`.
     ///
-    /// A member that delivered no data is not asked again: the leader itself sends snapshots
-    /// until the follower has caught up. So no member can prevent a follower from catching up.
+    /// After a member that delivered no data, the leader itself sends snapshots until the follower
+    /// has caught up. If it delivers none either, the others are asked in turn. So no member can
+    /// prevent a follower from catching up.
     fn choose_sender(&self, to: NodeId, server: &ServerState, now: Time) -> NodeId {
         let ServerState { config, log_terms, .. } = server;
         let membership = log_terms.membership();
         let began = self.followers.get(to).and_then(|progress| progress.snapshot_sender);
+        let asked_last = self.followers.get(to).and_then(|progress| progress.last_delegate);
         // A witness needs only the `InstallSnapshot` message, not the data.
         if !config.snapshots_from_followers || membership.is_witness(to) {
             return config.id;
@@ -200,6 +208,7 @@ impl Leader {
                 && is_free(id)
         };
         let able = self.followers.iter().filter(can).map(|(id, _)| id);
-        able.min_by_key(|&id| (membership.is_voter(id), id)).unwrap_or(config.id)
+        let comes_later = |id| asked_last.map_or(membership.is_voter(id), |last| id <= last);
+        able.min_by_key(|&id| (comes_later(id), id)).unwrap_or(config.id)
     }
 }

@@ -248,18 +248,59 @@ fn sender(me: &Member) -> Option<NodeId> {
 }
 
 #[test]
-fn a_delegate_that_delivered_no_data_is_not_asked_again() {
+fn the_leader_replaces_a_delegate_that_delivered_no_data() {
     let mut me = delegated();
     assert_eq!(sender(&me), Some(BOB));
     me.hear(BOB, ended(1, SnapshotOutcome::Failed));
     let effects = next_round(&mut me, 3);
     assert!(sends_itself(&effects) && asks_bob(&effects).is_none());
     assert_eq!(sender(&me), Some(ME));
-    // Bob is not asked again until Carol has caught up.
-    let (to, term, outcome) = (CAROL, Term(1), SnapshotOutcome::Failed);
-    me.step(Input::SnapshotSent { to, term, outcome });
-    let effects = next_round(&mut me, 4);
-    assert!(sends_itself(&effects) && asks_bob(&effects).is_none());
+}
+
+fn fail_own_transfer(me: &mut Member) {
+    me.step(Input::SnapshotSent { to: CAROL, term: Term(1), outcome: SnapshotOutcome::Failed });
+}
+
+/// The disks of the leader and of some followers may have no space for a snapshot.
+#[test]
+fn a_leader_that_delivers_no_data_asks_the_others_in_turn() {
+    let config = Config { snapshots_from_followers: true, ..plain() };
+    let mut membership = Membership::of([ME, BOB, CAROL]);
+    membership.learners.insert(DAVE);
+    let mut me = elected(config, membership);
+    me.use_permissions();
+    for follower in [BOB, DAVE] {
+        me.hear(follower, stored(1, 1));
+        me.hear(follower, heard_by(1, 1));
+    }
+    me.step(Input::Compacted { through: at(1, 1) });
+
+    let mut senders = Vec::new();
+    for round in 2..8 {
+        next_round(&mut me, round);
+        me.hear(DAVE, heard_by(1, round));
+        let chosen = sender(&me).unwrap();
+        senders.push(chosen);
+        if chosen == ME {
+            fail_own_transfer(&mut me);
+        } else {
+            me.hear(chosen, ended(1, SnapshotOutcome::Failed));
+        }
+    }
+    assert_eq!(senders, [DAVE, ME, BOB, ME, DAVE, ME]);
+}
+
+#[test]
+fn a_leader_that_has_delivered_data_keeps_the_transfer() {
+    let mut me = delegated();
+    me.hear(BOB, ended(1, SnapshotOutcome::Failed));
+    next_round(&mut me, 3);
+    me.step(Input::SnapshotProgress { to: CAROL, term: Term(1), snapshot: at(1, 1), received: 7 });
+    for round in 4..7 {
+        fail_own_transfer(&mut me);
+        let effects = next_round(&mut me, round);
+        assert!(sends_itself(&effects) && asks_bob(&effects).is_none());
+    }
 }
 
 #[test]
