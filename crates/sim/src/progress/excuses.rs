@@ -51,23 +51,26 @@ fn has_tiny_window(scenario: &Scenario) -> bool {
     scenario.has_hosts() && scenario.inflight_messages_max == 1 && scenario.message_bytes_max <= 100
 }
 
-/// Whether `group` can elect no leader, but could if its re-admitted voters knew of their promotions.
+/// Whether the working members of `group` can elect no leader, but could if the re-admitted ones knew of their promotions.
 fn waits_for_missed_promotion(cluster: &Cluster<'_>, group: GroupId) -> bool {
-    let (intact, silent): (Vec<&Raft>, Vec<&Raft>) =
-        cluster.replicas(group).map(|(_, node)| node.raft()).partition(|raft| raft.may_vote());
-    let Some(newest) = intact.iter().max_by_key(|raft| raft.last()) else { return false };
+    let working =
+        cluster.replicas(group).filter(|(replica, _)| works(cluster, replica.process.member));
+    let (voting, silent): (Vec<&Raft>, Vec<&Raft>) =
+        working.map(|(_, node)| node.raft()).partition(|raft| raft.may_vote());
+    let Some(newest) = voting.iter().max_by_key(|raft| raft.last()) else { return false };
     let membership = newest.membership();
 
-    let silent_member = |id: NodeId| silent.iter().find(|raft| raft.id() == id);
     // Such a member has stored its re-admission with this disk, but not the later entry that makes it a voter.
-    let has_missed_promotion = |raft: &&Raft| {
+    let has_missed_promotion = |raft: &Raft| {
         let disk = raft.membership().readmitted.get(&raft.id());
         disk.is_some()
             && disk == membership.readmitted.get(&raft.id())
             && raft.last() < newest.last()
     };
+    let votes = |id: NodeId| voting.iter().any(|raft| raft.id() == id);
+    let would_vote = |id| silent.iter().any(|raft| raft.id() == id && has_missed_promotion(raft));
 
     cluster.leader_of(group).is_none()
-        && !membership.is_quorum(|id| silent_member(id).is_none())
-        && membership.is_quorum(|id| silent_member(id).is_none_or(has_missed_promotion))
+        && !membership.is_quorum(votes)
+        && membership.is_quorum(|id| votes(id) || would_vote(id))
 }
