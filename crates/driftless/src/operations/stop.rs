@@ -7,7 +7,7 @@ use driftless_node::{ClientRequest, RequestError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// A stop that abandons a snapshot waits at least this long for its files and ports.
+/// A stop that abandons a snapshot has at least this much time to release its files and ports.
 const RELEASE_TIME_MIN: Duration = Duration::from_millis(500);
 
 impl<M: StateMachine> Handle<M> {
@@ -16,7 +16,7 @@ impl<M: StateMachine> Handle<M> {
     ///
     /// The handover may take half of `limit`. If the state is not saved within `limit`, the member stops anyway, and its
     /// next start replays the log. The call then does not wait for a state that is still being encoded, but
-    /// [`ended`](Self::ended) does. A limit below five seconds can be exceeded by up to half a second.
+    /// [`ended`](Self::ended) does. A limit below one second can be exceeded by up to half a second.
     pub async fn stop_gracefully(self, limit: Duration) {
         let times = StopTimes::of(self.with_timeout(limit).deadline());
         until(times.handed_over, self.hand_over(times.handed_over)).await;
@@ -40,7 +40,12 @@ pub(crate) struct StopTimes {
 impl StopTimes {
     pub(crate) fn of(deadline: Instant) -> Self {
         let limit = deadline.saturating_duration_since(Instant::now());
-        Self { handed_over: deadline - limit / 2, saved: deadline - limit / 10, stopped: deadline }
+        let release_time = (limit / 10).max(RELEASE_TIME_MIN).min(limit / 2);
+        Self {
+            handed_over: deadline - limit / 2,
+            saved: deadline - release_time,
+            stopped: deadline,
+        }
     }
 
     /// Runs the last step. `is_in_time` says whether the saving has ended.
