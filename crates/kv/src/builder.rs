@@ -145,7 +145,11 @@ impl StoreBuilder {
         const STEP_RECORDS: usize = 1 << 16;
         self.state.revision = self.last.0;
         if self.state.compact(self.last.0).is_ok() {
-            let pinned = Pinned { oldest_revision: i64::MAX, has_locations: false };
+            let pinned = Pinned {
+                oldest_revision: i64::MAX,
+                oldest_of_clients: i64::MAX,
+                has_locations: false,
+            };
             while self.state.sweep(STEP_RECORDS, pinned) | self.transfer_values() {}
         }
     }

@@ -35,7 +35,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Size {
     /// The size including evicted values, and obsolete versions that have not been removed.
     pub total_bytes: u64,
-    /// The size of the readable data.
+    /// The size of the readable data, and of the compacted versions that clients still read.
     pub in_use_bytes: u64,
 }
 
@@ -318,6 +318,7 @@ impl Reader {
     pub fn size(&self) -> Size {
         let state = self.shared.state.read();
         let (held, live) = state.versioned.arena.bytes();
+        let live = live.saturating_sub(state.sweep.held.bytes);
         let index = state.index.bytes();
         let (histories, used) = state.versioned.histories_bytes();
         let leases = state.leases.bytes();
@@ -333,7 +334,7 @@ impl Reader {
         const HEAD_BYTES: usize = 12;
         let state = self.shared.state.read();
         let latest = state.index.latest_bytes + state.live_keys * HEAD_BYTES;
-        state.versioned.arena.bytes().1.saturating_sub(latest) as u64
+        state.versioned.arena.bytes().1.saturating_sub(latest + state.sweep.held.bytes) as u64
     }
 
     /// The alarms that clients have raised.

@@ -20,6 +20,14 @@ pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_micros(500);
 /// Called with the new revision of the store after a change.
 pub(crate) type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
 
+/// For whom a revision is pinned.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Holder {
+    Client,
+    /// The member saves or compares its state.
+    Member,
+}
+
 /// The state shared by the store and its readers.
 pub(crate) struct Shared {
     pub(crate) state: RwLock<StoreState>,
@@ -35,7 +43,7 @@ pub(crate) struct Shared {
     pub(crate) generation: AtomicI64,
     /// The pinned revisions, with the number of readers of each. A revision is pinned under
     /// the read lock, so that it cannot be removed meanwhile.
-    pins: Mutex<BTreeMap<i64, usize>>,
+    pins: Mutex<BTreeMap<(i64, Holder), usize>>,
     /// The number of pins under which versions keep their locations.
     location_pins: AtomicUsize,
     /// Owns those of the pins that can be released before their readers have ended.
@@ -110,8 +118,14 @@ impl Shared {
 
     /// The versions that are being read. To be called under the write lock.
     fn pinned(&self) -> Pinned {
-        let oldest_revision = self.pins.lock().keys().next().copied().unwrap_or(i64::MAX);
-        Pinned { oldest_revision, has_locations: self.has_location_pins() }
+        let pins = self.pins.lock();
+        let revision =
+            |pin: Option<&(i64, Holder)>| pin.map_or(i64::MAX, |(revision, _)| *revision);
+        Pinned {
+            oldest_revision: revision(pins.keys().next()),
+            oldest_of_clients: revision(pins.keys().find(|(_, holder)| *holder == Holder::Client)),
+            has_locations: self.has_location_pins(),
+        }
     }
 
     pub(crate) fn has_location_pins(&self) -> bool {
@@ -124,9 +138,22 @@ impl Shared {
         _under: &RwLockReadGuard<'_, StoreState>,
         revision: i64,
     ) -> Pin {
-        *self.pins.lock().entry(revision).or_default() += 1;
+        self.pin_for(Holder::Client, revision)
+    }
+
+    /// Like [`Shared::pin`], but the versions that only this pin keeps do not count as used.
+    pub(crate) fn pin_for_member(
+        self: &Arc<Self>,
+        _under: &RwLockReadGuard<'_, StoreState>,
+        revision: i64,
+    ) -> Pin {
+        self.pin_for(Holder::Member, revision)
+    }
+
+    fn pin_for(self: &Arc<Self>, holder: Holder, revision: i64) -> Pin {
+        *self.pins.lock().entry((revision, holder)).or_default() += 1;
         let generation = self.generation();
-        Pin { shared: Arc::clone(self), revision, generation, has_locations: false }
+        Pin { shared: Arc::clone(self), revision, holder, generation, has_locations: false }
     }
 
     /// Like [`Shared::pin`]. Also, the versions keep their locations.
@@ -153,6 +180,7 @@ pub(crate) struct RangePins {
 pub(crate) struct Pin {
     shared: Arc<Shared>,
     revision: i64,
+    holder: Holder,
     generation: i64,
     has_locations: bool,
 }
@@ -170,10 +198,10 @@ impl Drop for Pin {
             self.shared.location_pins.fetch_sub(1, Ordering::AcqRel);
         }
         let mut pins = self.shared.pins.lock();
-        if let Some(count) = pins.get_mut(&self.revision) {
+        if let Some(count) = pins.get_mut(&(self.revision, self.holder)) {
             *count -= 1;
             if *count == 0 {
-                pins.remove(&self.revision);
+                pins.remove(&(self.revision, self.holder));
             }
         }
     }

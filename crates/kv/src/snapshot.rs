@@ -116,7 +116,7 @@ enum Next {
 impl FrozenState {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         let state = shared.state.read();
-        let pin = shared.pin(&state, state.compact_revision);
+        let pin = shared.pin_for_member(&state, state.compact_revision);
         let (revision, compact_revision) = (state.revision, state.compact_revision);
         let members = state.members.values().cloned().collect();
         let learners = state.learners.clone();

@@ -8,11 +8,11 @@
 
 use crate::cost::BYTES_PER_KEY;
 use crate::reply::{ApplyError, CompactionResponse};
-use crate::store::StoreState;
 use crate::store::arena::{Cursor, Kind};
 use crate::store::index::Packing;
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
+use crate::store::{Held, StoreState, Sweep};
 
 /// Maximum number of versions of one key that are removed in one step.
 const TRIM_MAX: usize = 64;
@@ -24,6 +24,8 @@ const FREE_COST: usize = 64;
 pub(crate) struct Pinned {
     /// The oldest revision.
     pub(crate) oldest_revision: i64,
+    /// The oldest revision that a client reads.
+    pub(crate) oldest_of_clients: i64,
     /// Whether versions must keep their locations.
     pub(crate) has_locations: bool,
 }
@@ -53,6 +55,7 @@ impl StoreState {
             self.trim_records(cursor.max(self.sweep.edge), horizon + 1, horizon, &mut budget);
         (self.sweep.cursor, self.sweep.edge) = (cursor, edge);
         self.versioned.arena.settle(horizon, cursor);
+        self.count_held(horizon, self.compact_revision.min(pinned.oldest_of_clients), &mut budget);
         while budget > 0 && !pinned.has_locations && self.evacuate(&mut budget) {}
         while budget > 0 && self.pack() {
             budget -= 1;
@@ -88,6 +91,36 @@ impl StoreState {
         }
         self.sweep.key = key;
         cursor
+    }
+
+    /// Counts the versions that are readable at `horizon`, which a snapshot has pinned, but not from `needed_from` on.
+    /// Otherwise a long snapshot would fill the quota with compacted history.
+    fn count_held(&mut self, horizon: i64, needed_from: i64, budget: &mut usize) {
+        let Self { index, versioned, sweep: Sweep { held, edge, .. }, .. } = self;
+        if held.horizon != horizon {
+            *held = Held { horizon, ..Held::default() };
+        }
+
+        // If any budget is left, the removal has passed the horizon.
+        held.cursor = versioned.arena.clamp(held.cursor.max(*edge));
+        while *budget > 0
+            && needed_from > horizon
+            && let Some((location, record, next)) = versioned.arena.log_record(held.cursor)
+            && record.main <= needed_from
+        {
+            *budget -= 1;
+            held.cursor = next;
+            let entry = index.get(versioned, record.key).expect("a pinned record is in the index");
+            let order = (record.main, record.sub);
+            let earlier = versioned.partition_point(entry, |it| (it.main, it.sub) < order);
+
+            // A deletion is counted with the version that it replaces, and not again.
+            let replaced = earlier.checked_sub(1).map(|n| versioned.get(entry, n));
+            let replaced = replaced.filter(|it| versioned.arena.record(*it).value.is_some());
+            let deletion = record.value.is_none().then_some(location);
+            let sizes = replaced.into_iter().chain(deletion).map(|it| versioned.arena.size(it));
+            held.bytes += sizes.sum::<usize>();
+        }
     }
 
     /// Releases the memory of one unused list of versions.

@@ -178,6 +178,12 @@ impl Arena {
         self.record_and_head_bytes(location).0
     }
 
+    /// The size of the record at a location, as in a snapshot.
+    pub(crate) fn size(&self, location: Location) -> usize {
+        let (record, head_bytes) = self.record_and_head_bytes(location);
+        head_bytes + record.value.map_or(0, Value::len)
+    }
+
     /// The key of the record at a location.
     #[inline]
     pub(crate) fn key(&self, location: Location) -> &[u8] {

@@ -72,6 +72,17 @@ pub(crate) struct Sweep {
     pub(crate) evacuating: Option<(u32, usize)>,
     /// A reused buffer for keys.
     pub(crate) key: Vec<u8>,
+    pub(crate) held: Held,
+}
+
+/// The compacted versions that only a snapshot of this member still needs.
+#[derive(Debug, Default)]
+pub(crate) struct Held {
+    /// The revision that the snapshot has pinned.
+    pub(crate) horizon: i64,
+    /// The first record that has not been counted.
+    pub(crate) cursor: arena::Cursor,
+    pub(crate) bytes: usize,
 }
 
 /// The writes of a new revision. If there are any, it becomes the revision of the store.

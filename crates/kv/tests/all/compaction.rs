@@ -149,3 +149,58 @@ fn a_store_is_not_evacuating_while_a_backup_prevents_that() {
     while reader.sweep() {}
     assert!(!reader.is_evacuating() && reader.size().total_bytes < before / 4);
 }
+
+/// Two stores get the same commands, and one of them begins and ends snapshots.
+#[test]
+fn compacted_versions_are_not_in_use_because_of_a_snapshot() {
+    let in_use = |store: &Store| {
+        while store.reader().sweep() {}
+        store.reader().size().in_use_bytes
+    };
+    for seed in 1..20 {
+        let mut random = Random(seed);
+        let mut stores = [(); 2].map(|()| Store::with_segment_bytes(8192));
+        let mut snapshots = std::collections::VecDeque::new();
+        for round in 0..30 {
+            match random.below(4) {
+                0 => snapshots.push_back(stores[0].snapshot()),
+                1 => drop(snapshots.pop_front()),
+                _ => {}
+            }
+            for _ in 0..40 {
+                let (key, deletes) = (format!("key{}", random.below(50)), random.below(5) == 0);
+                for store in &mut stores {
+                    if deletes {
+                        do_delete(store, &key, "");
+                    } else {
+                        do_put(store, &key, &"v".repeat(4000));
+                    }
+                }
+            }
+            let revision = stores[0].reader().revision() - random.below(10) as i64;
+            for store in &mut stores {
+                do_compact(store, revision).unwrap();
+            }
+
+            // The lists of versions still count.
+            let [saving, other] = [in_use(&stores[0]), in_use(&stores[1])];
+            assert!(
+                saving.abs_diff(other) < other / 8,
+                "seed {seed}, round {round}: {saving}, {other}"
+            );
+        }
+    }
+}
+
+/// A client can take as long as it likes, so the quota must limit what it keeps.
+#[test]
+fn compacted_versions_are_in_use_while_a_client_reads_them() {
+    let mut store = Store::new();
+    let _readers = (store.snapshot(), store.reader().history());
+    for _ in 0..100 {
+        let revision = do_put(&mut store, "key", &"v".repeat(1000));
+        do_compact(&mut store, revision).unwrap();
+    }
+    while store.reader().sweep() {}
+    assert!(store.reader().size().in_use_bytes > 100_000);
+}
