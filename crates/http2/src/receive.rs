@@ -202,9 +202,9 @@ impl<F: RequestFields> Connection<F> {
         }
         let head = match head.finish(bytes_max) {
             Ok(head) if !is_ended || head.content_length.is_none_or(|length| length == 0) => head,
-            Err(RequestError::TooLarge) => {
+            Err(RequestError::TooLarge { is_grpc }) => {
                 self.resets.count(now)?;
-                self.put_headers(id, &[ResponseField::Status(431)], true);
+                self.refuse_large_head(id, is_grpc);
                 if !is_ended {
                     self.put_reset(id, ErrorCode::NoError, true);
                 }
@@ -229,6 +229,23 @@ impl<F: RequestFields> Connection<F> {
         });
         self.update_streams_peak();
         Ok(Some(Event::Request { key, head, is_ended }))
+    }
+
+    fn refuse_large_head(&mut self, id: u32, is_grpc: bool) {
+        const RESOURCE_EXHAUSTED: &[u8] = b"8";
+        if !is_grpc {
+            return self.put_headers(id, &[ResponseField::Status(431)], true);
+        }
+
+        let bytes_max = self.limits.header_bytes_max;
+        let message = format!("the headers of the request have more than {bytes_max} bytes");
+        let fields = [
+            ResponseField::Status(200),
+            ResponseField::GrpcContentType,
+            ResponseField::Other("grpc-status", RESOURCE_EXHAUSTED),
+            ResponseField::Other("grpc-message", message.as_bytes()),
+        ];
+        self.put_headers(id, &fields, true);
     }
 
     /// Section 8.1: a second header block ends the request.

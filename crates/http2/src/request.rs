@@ -51,7 +51,7 @@ pub(crate) enum RequestError {
     /// It breaks a rule of section 8.
     Malformed,
     /// It exceeds `SETTINGS_MAX_HEADER_LIST_SIZE`.
-    TooLarge,
+    TooLarge { is_grpc: bool },
 }
 
 /// Builds a [`RequestHead`] while the fields are decoded.
@@ -76,7 +76,8 @@ impl<F: RequestFields> HeadBuilder<F> {
     /// Adds the next field. Fields beyond `bytes_max` in total are counted and not kept.
     pub(crate) fn add(&mut self, field: Field<'_>, bytes_max: usize) {
         self.bytes = self.bytes.saturating_add(field.list_bytes());
-        if self.bytes > bytes_max || self.is_malformed {
+        // The form of the refusal depends on the content type.
+        if self.bytes > bytes_max && field.name != b"content-type" || self.is_malformed {
             return;
         }
         let is_allowed = if field.name.starts_with(b":") {
@@ -94,7 +95,7 @@ impl<F: RequestFields> HeadBuilder<F> {
             return Err(RequestError::Malformed);
         }
         if self.bytes > bytes_max {
-            return Err(RequestError::TooLarge);
+            return Err(RequestError::TooLarge { is_grpc: self.is_grpc });
         }
         match self.method {
             Some(method) if self.has_path && self.has_scheme => Ok(RequestHead {

@@ -373,8 +373,10 @@ fn section_8_malformed_requests() {
 fn headers_that_are_too_large_are_refused() {
     let mut client = Client::new();
     let long = "x".repeat(LIMITS.header_bytes_max);
-    client.head(1, 0, &[CALL, &[("long", &long)]].concat());
-    assert_eq!(client.frames(), [headers(1, ":status=431", true), reset(1, ErrorCode::NoError)]);
+    client.head(1, 0, &[&CALL[..4], &[("long", &long)], &CALL[4..]].concat());
+    let status = ":status=200 content-type=application/grpc grpc-status=8 \
+                  grpc-message=the headers of the request have more than 4096 bytes";
+    assert_eq!(client.frames(), [headers(1, status, true), reset(1, ErrorCode::NoError)]);
     client.call(3);
     assert_eq!(client.events(), "+0 0:6.", "the connection stays open");
     // Each reference to an entry of the dynamic table counts.

@@ -86,6 +86,11 @@ pub(super) async fn wait_until_true(flag: &mut tokio::sync::watch::Receiver<bool
 /// Decodes a client's message.
 pub(super) fn decode<M: prost::Message + Default>(message: Bytes) -> Result<M, Status> {
     M::decode(message).map_err(|error| {
+        // Only transactions can contain themselves, and the text is all that prost tells about an error.
+        let error = error.to_string();
+        if error.ends_with("recursion limit reached") {
+            return Status::new(Code::InvalidArgument, "transactions are nested more than 50 deep");
+        }
         Status::with(Code::Internal, format!("grpc: error unmarshalling request: {error}"))
     })
 }

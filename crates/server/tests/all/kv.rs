@@ -28,6 +28,19 @@ async fn headers_name_the_member_and_the_revision() {
 }
 
 #[tokio::test]
+async fn the_refusal_of_a_deep_transaction_names_the_limit() {
+    let server = start().await;
+    let around = |inner| pb::TxnRequest { success: vec![op(inner)], ..pb::TxnRequest::default() };
+    let innermost = around(Op::RequestPut(put_request("k", "v")));
+    let deepest = (1..50).fold(innermost, |txn, _| around(Op::RequestTxn(txn)));
+    server.kv().txn(deepest.clone()).await.unwrap();
+
+    let refused = server.kv().txn(around(Op::RequestTxn(deepest))).await.unwrap_err();
+    assert_eq!(refused.code(), Code::InvalidArgument);
+    assert_eq!(refused.message(), "transactions are nested more than 50 deep");
+}
+
+#[tokio::test]
 async fn nested_headers_have_only_the_revision() {
     let server = start().await;
     let txn = pb::TxnRequest {

@@ -28,8 +28,9 @@ const WITNESS_NOTE: &str = "driftless: this member is a witness: it votes and st
 /// How often to look for memory to release, and the pause between two steps.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 const RECLAIM_PAUSE: Duration = Duration::from_millis(2);
-/// Each step holds the lock of the store, so writes get this much more time before the next one.
-const RECLAIM_PAUSE_FOR_WRITES: Duration = Duration::from_millis(50);
+/// Each step holds the lock of the store, so each write during the pause delays the next one, up to a limit.
+const RECLAIM_PAUSE_PER_WRITE: Duration = Duration::from_millis(2);
+const RECLAIM_WRITES_MAX: u64 = 25;
 
 /// How much of the writes since its beginning a slow range may keep from being compacted.
 const PINNED_BYTES_MAX: usize = 256 << 20;
@@ -124,8 +125,9 @@ impl<B: Backend> Maintenance<B> {
             while reader.sweep() || reader.is_evacuating() {
                 let revision = reader.revision();
                 sleep(RECLAIM_PAUSE).await;
-                if reader.revision() != revision {
-                    sleep(RECLAIM_PAUSE_FOR_WRITES).await;
+                let writes = reader.revision().abs_diff(revision).min(RECLAIM_WRITES_MAX);
+                if writes > 0 {
+                    sleep(RECLAIM_PAUSE_PER_WRITE * writes as u32).await;
                 }
             }
             sleep(RECLAIM_INTERVAL).await;
