@@ -4,7 +4,7 @@ use bytes::Bytes;
 use driftless::machine::StateMachine as _;
 use driftless_api as pb;
 use driftless_etcd_files::schema::Member;
-use driftless_kv::{Reader, Store};
+use driftless_kv::{KeyValue, RangeRequest, Reader, Store};
 
 /// The content of a backup. Its keys are in memory, and most of its values in a temporary file.
 #[derive(Debug)]
@@ -39,6 +39,18 @@ impl Backup {
     /// Reads the keys.
     pub fn reader(&self) -> Reader {
         self.store.reader()
+    }
+
+    /// The first `limit` keys of a range, with their values.
+    pub fn keys(&self, key: Bytes, range_end: Bytes, limit: i64) -> Vec<pb::KeyValue> {
+        let range = RangeRequest { key, range_end, limit, ..RangeRequest::default() };
+        let found =
+            self.reader().range(&range).expect("the last revision can be read without a user");
+        let convert = |kv: KeyValue| {
+            let KeyValue { key, create_revision, mod_revision, version, value, lease } = kv;
+            pb::KeyValue { key, create_revision, mod_revision, version, value, lease }
+        };
+        found.kvs.into_iter().map(convert).collect()
     }
 
     /// The revision of the last write.

@@ -17,12 +17,12 @@ const GROUPS: [Group; 8] = [
     Group { heading: "Coordination commands", commands: &["txn", "lease", "lock", "elect"] },
     Group {
         heading: "Cluster commands",
-        commands: &["members", "member", "move-leader", "endpoint", "compact"],
+        commands: &["members", "member", "move-leader", "endpoint", "usage", "compact"],
     },
     Group { heading: "Access control commands", commands: &["auth", "user", "role"] },
     Group {
         heading: "Backup and recovery commands",
-        commands: &["snapshot", "backup", "data", "log", "recover"],
+        commands: &["history", "revert", "snapshot", "backup", "data", "log", "recover"],
     },
     Group {
         heading: "Migration commands",

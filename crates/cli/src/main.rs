@@ -24,6 +24,7 @@ mod recover;
 mod sim_command;
 mod snapshot;
 mod system;
+mod time;
 mod torture;
 mod up;
 mod verify;
@@ -59,6 +60,7 @@ Examples:
   driftless get greeting                ... and read it
   driftless watch --prefix app/         show changes under app/
   driftless status                      whether the cluster is healthy, and what is wrong
+  driftless history --prefix app/       past changes; `revert` brings deleted keys back
   driftless member --help               add, remove or replace members
   driftless snapshot save backup.db     back up the cluster, in etcd's format
   driftless backup run ./backup         record all changes, to restore any moment

@@ -6,8 +6,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use driftless_api::escape::{escape_controls, escape_within_lines};
 use serde::Serialize;
-use serde_json::{Value, json};
-use std::io::{self, Write as _};
+use serde_json::{Serializer, Value, json};
+use std::io::{self, BufWriter, Write};
 
 pub(crate) use driftless_api::escape::readable;
 
@@ -52,11 +52,49 @@ fn write_stdout(bytes: &[u8]) -> io::Result<()> {
     stdout.write_all(bytes).and_then(|()| stdout.flush())
 }
 
-/// One line of JSON.
+/// Like [`print_bytes`] for each item, with few system calls.
+pub(crate) fn print_each<T>(
+    items: impl IntoIterator<Item = T>,
+    bytes_of: impl Fn(T) -> Vec<u8>,
+) -> Result<(), Failure> {
+    print_buffered(|out| items.into_iter().try_for_each(|item| out.write_all(&bytes_of(item))))
+}
+
+/// One line of JSON, which is written while it is encoded.
 pub(crate) fn print_json(value: &impl Serialize) -> Result<(), Failure> {
-    let line = serde_json::to_string(value)
-        .map_err(|error| Failure::new(format!("cannot write the output as JSON: {error}")))?;
-    print(&(line + "\n"))
+    print_json_lines([value])
+}
+
+/// Like [`print_json`] for each value.
+pub(crate) fn print_json_lines(
+    values: impl IntoIterator<Item = impl Serialize>,
+) -> Result<(), Failure> {
+    print_buffered(|out| {
+        values.into_iter().try_for_each(|value| {
+            value.serialize(&mut Serializer::with_formatter(&mut *out, SafeForTerminals))?;
+            out.write_all(b"\n")
+        })
+    })
+}
+
+/// Compact JSON that also escapes the control characters which JSON allows.
+struct SafeForTerminals;
+
+impl serde_json::ser::Formatter for SafeForTerminals {
+    fn write_string_fragment<W: ?Sized + Write>(
+        &mut self,
+        out: &mut W,
+        text: &str,
+    ) -> io::Result<()> {
+        out.write_all(escape_controls(text).as_bytes())
+    }
+}
+
+fn print_buffered(
+    write: impl FnOnce(&mut BufWriter<io::StdoutLock<'_>>) -> io::Result<()>,
+) -> Result<(), Failure> {
+    let mut out = BufWriter::with_capacity(64 << 10, io::stdout().lock());
+    write(&mut out).and_then(|()| out.flush()).map_err(|error| output_failed(&error))
 }
 
 /// Longer cells do not widen their column.

@@ -5,7 +5,7 @@ use jiff::tz::TimeZone;
 use jiff::{Span, Timestamp, ZonedDateTime};
 
 /// Parses a time in the past. Returns milliseconds since 1970.
-pub(super) fn parse_time(text: &str) -> Result<i64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<i64, String> {
     parse_time_at(text, &ZonedDateTime::now()).ok_or_else(|| {
         "specify a time, such as 2026-12-21T15:00:00Z, '2026-12-21 15:00', 15:00 or '10 minutes ago'"
             .to_owned()
@@ -36,7 +36,7 @@ fn milliseconds(time: &ZonedDateTime) -> i64 {
 }
 
 /// A time in the local time zone, in a form that [`parse_time`] accepts.
-pub(super) fn format_time(time_ms: i64) -> String {
+pub(crate) fn format_time(time_ms: i64) -> String {
     let time = Timestamp::from_millisecond(time_ms).unwrap_or(Timestamp::MAX);
     time.to_zoned_datetime(TimeZone::system()).strftime("%FT%T%.3f%:z").to_string()
 }

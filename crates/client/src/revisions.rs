@@ -18,6 +18,8 @@ use tonic::{Request, Status, Streaming};
 
 /// The pause before another attempt.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
+/// How often a watch with a last revision asks how far it has come.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 
 /// All changes of one revision.
 #[derive(Clone, Debug, PartialEq)]
@@ -50,6 +52,8 @@ pub struct Revisions<'a> {
     what: String,
     /// `start_revision` is the next revision; 0 until a member has reported its current one.
     watch: pb::WatchCreateRequest,
+    /// The last revision, if the watch has an end.
+    last: Option<i64>,
     /// The number of the current member in the list of endpoints, which begins again at its end.
     endpoint: usize,
     responses: Option<Streaming<pb::WatchResponse>>,
@@ -87,6 +91,7 @@ impl<'a> Revisions<'a> {
             what: what.into(),
             // Very large revisions arrive in several messages.
             watch: pb::WatchCreateRequest { fragment: true, ..watch },
+            last: None,
             endpoint: 0,
             responses: None,
             received: VecDeque::new(),
@@ -99,9 +104,25 @@ impl<'a> Revisions<'a> {
     /// Waits for the next revision. Reports an error if no member has answered for the timeout of
     /// the cluster.
     pub async fn next(&mut self) -> Result<RevisionEvents, RevisionsError> {
+        Ok(self.receive().await?.expect("a watch without a last revision has no end"))
+    }
+
+    /// Like [`Self::next`], but returns `None` when all revisions up to `last` were received.
+    pub async fn next_until(
+        &mut self,
+        last: i64,
+    ) -> Result<Option<RevisionEvents>, RevisionsError> {
+        self.last = Some(last);
+        Ok(self.receive().await?.filter(|next| next.revision <= last))
+    }
+
+    async fn receive(&mut self) -> Result<Option<RevisionEvents>, RevisionsError> {
         loop {
             if let Some(revision) = self.received.pop_front() {
-                return Ok(revision);
+                return Ok(Some(revision));
+            }
+            if self.last.is_some_and(|last| self.watch.start_revision > last) {
+                return Ok(None);
             }
             let Some(responses) = &mut self.responses else {
                 self.connect().await?;
@@ -158,7 +179,13 @@ impl<'a> Revisions<'a> {
         let channel = member.connect().await.map_err(WatchEnd::Lost)?;
         let create = RequestUnion::CreateRequest(self.watch.clone());
         let create = pb::WatchRequest { request_union: Some(create) };
-        let mut request = Request::new(tokio_stream::once(create).chain(tokio_stream::pending()));
+        // Without events, only a report of the progress shows that the watch has passed its last revision.
+        let progress = RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
+        let progress = std::iter::repeat(pb::WatchRequest { request_union: Some(progress) });
+        let progress = progress.take(if self.last.is_some() { usize::MAX } else { 0 });
+        let progress = tokio_stream::iter(progress).throttle(PROGRESS_INTERVAL);
+        let requests = tokio_stream::once(create).chain(progress).chain(tokio_stream::pending());
+        let mut request = Request::new(requests);
         // A member that has lost the leader then ends the watch, instead of sending nothing.
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         let mut client = WatchClient::new(channel).max_decoding_message_size(usize::MAX);

@@ -5,6 +5,7 @@
 //! and the revisions after that.
 
 mod appender;
+mod changes;
 mod digest;
 pub(crate) mod directory;
 mod frame;
@@ -18,6 +19,7 @@ mod verify;
 
 pub use crate::error::LogError;
 pub use appender::LogAppender;
+pub use changes::{Changes, Recorded};
 pub use directory::is_file_of_backup;
 pub use directory::{BackupDirectory, Moment, MomentError, Span};
 pub use log::{LogHeader, LogReader};

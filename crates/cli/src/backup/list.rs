@@ -1,8 +1,8 @@
 //! `driftless backup list`: the moments that can be restored.
 
-use super::time::format_time;
 use crate::failure::Failure;
 use crate::output::{Table, print, print_json};
+use crate::time::format_time;
 use clap::Args;
 use driftless_backup::continuous::{BackupDirectory, Moment, MomentError, Span};
 use serde_json::{Value, json};

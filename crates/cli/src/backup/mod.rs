@@ -1,10 +1,10 @@
 //! `driftless backup`: a continuous backup, and restoring any moment from it.
 
 mod list;
+pub(crate) mod moment;
 mod restore;
 mod run;
 mod set_aside;
-mod time;
 mod verify;
 
 use crate::failure::Failure;

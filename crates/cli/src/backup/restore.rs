@@ -1,12 +1,13 @@
 //! `driftless backup restore` and `export`: a data directory or a snapshot file with the state of a
 //! moment.
 
-use super::time::{format_time, parse_time};
+use super::moment::{self, describe};
 use crate::failure::{Context as _, Failure};
 use crate::output::{notify, print};
 use crate::snapshot::RestoreOptions;
+use crate::time::parse_time;
 use clap::Args;
-use driftless_backup::continuous::{BackupDirectory, Moment, MomentError, is_file_of_backup};
+use driftless_backup::continuous::{BackupDirectory, Moment, is_file_of_backup};
 use driftless_backup::{Backup, BackupError};
 use std::path::{Path, PathBuf};
 
@@ -83,12 +84,8 @@ pub(super) fn export(ExportArguments { source, file }: &ExportArguments) -> Resu
 impl MomentArguments {
     fn find(&self) -> Result<(BackupDirectory, Moment), Failure> {
         let backup = BackupDirectory::open(&self.directory)?;
-        let moment = match (self.revision, self.time) {
-            (Some(revision), _) => backup.at_revision(revision),
-            (None, Some(time_ms)) => backup.at_time(time_ms),
-            (None, None) => backup.last(),
-        };
-        Ok((backup, moment.map_err(|error| failure(&error))?))
+        let moment = moment::find(&backup, self.revision, self.time, "--revision")?;
+        Ok((backup, moment))
     }
 
     fn load(
@@ -109,28 +106,4 @@ impl MomentArguments {
         }
         Ok(loaded)
     }
-}
-
-fn describe(moment: &Moment) -> String {
-    format!("revision {} at {}", moment.revision, format_time(moment.time_ms))
-}
-
-fn failure(error: &MomentError) -> Failure {
-    Failure::new(match error {
-        MomentError::TooEarly { first: Some(first) } => {
-            format!("the backup begins later, with {}", describe(first))
-        }
-        MomentError::NotReceived { last } => format!(
-            "the backup has not received the state at that moment. The last state before is {}: to \
-             restore it, use --revision {}",
-            describe(last),
-            last.revision
-        ),
-        MomentError::Damaged { last, error } => format!(
-            "{error}. The last state before the damage is {}: to restore it, use --revision {}",
-            describe(last),
-            last.revision
-        ),
-        error => error.to_string(),
-    })
 }

@@ -1,8 +1,8 @@
 //! `driftless backup verify`: checks a whole backup without restoring it.
 
-use super::time::format_time;
 use crate::failure::Failure;
 use crate::output::{print, print_json};
+use crate::time::format_time;
 use clap::Args;
 use driftless_backup::continuous::BackupDirectory;
 use serde_json::json;

@@ -1,10 +1,12 @@
-//! The responses to `get`, `put` and `del`, as text and as JSON.
+//! The responses to `get`, `put` and `del`, and the events of keys, as text and as JSON.
 
 use super::key_requests::{Del, Get};
 use crate::failure::Failure;
-use crate::output::{Table, insert_bytes, print, print_bytes, readable};
+use crate::output::{Table, insert_bytes, print, print_each, readable};
 use crate::write_out::is_simple;
 use driftless_api as pb;
+use driftless_api::escape::escape_within_lines;
+use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 use std::io::IsTerminal as _;
 
@@ -13,11 +15,11 @@ pub(super) fn print_get(get: &Get, answer: &pb::RangeResponse) -> Result<(), Fai
     if get.count {
         print(&format!("{}\n", answer.count))
     } else if get.value_only {
-        kvs.iter().try_for_each(|kv| print_bytes(&[&kv.value[..], b"\n"].concat()))
+        print_each(kvs, |kv| [&kv.value[..], b"\n"].concat())
     } else if is_simple() {
         print_simple(kvs)
     } else if get.keys_only {
-        kvs.iter().try_for_each(|kv| print(&format!("{}\n", readable(&kv.key))))
+        print_each(kvs, |kv| format!("{}\n", shown(&kv.key)).into_bytes())
     } else if kvs.is_empty() {
         if get.keys.is_one_key() { Ok(()) } else { print("no keys\n") }
     } else {
@@ -57,18 +59,36 @@ pub(super) fn print_simple<'a>(
     kvs: impl IntoIterator<Item = &'a pb::KeyValue>,
 ) -> Result<(), Failure> {
     let is_terminal = std::io::stdout().is_terminal();
-    kvs.into_iter().try_for_each(|kv| {
+    print_each(kvs, |kv| {
         if is_terminal {
-            print(&format!("{}\n{}\n", readable(&kv.key), readable(&kv.value)))
+            format!("{}\n{}\n", shown(&kv.key), shown(&kv.value)).into_bytes()
         } else {
-            print_bytes(&[&kv.key[..], b"\n", &kv.value, b"\n"].concat())
+            [&kv.key[..], b"\n", &kv.value, b"\n"].concat()
         }
     })
 }
 
-pub(super) fn get_json(answer: &pb::RangeResponse, revision: i64) -> Value {
-    let kvs: Vec<Value> = answer.kvs.iter().map(kv_json).collect();
-    json!({ "revision": revision, "count": answer.count, "more": answer.more, "kvs": kvs })
+/// Bytes as text that cannot control a terminal.
+pub(super) fn shown(bytes: &[u8]) -> String {
+    escape_within_lines(&readable(bytes))
+}
+
+/// Its keys are encoded one at a time.
+#[derive(Serialize)]
+pub(super) struct GetJson<'a> {
+    count: i64,
+    #[serde(serialize_with = "serialize_kvs")]
+    kvs: &'a [pb::KeyValue],
+    more: bool,
+    revision: i64,
+}
+
+fn serialize_kvs<S: Serializer>(kvs: &[pb::KeyValue], serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_seq(kvs.iter().map(kv_json))
+}
+
+pub(super) fn get_json(answer: &pb::RangeResponse, revision: i64) -> GetJson<'_> {
+    GetJson { count: answer.count, kvs: &answer.kvs, more: answer.more, revision }
 }
 
 pub(super) fn put_json(answer: &pb::PutResponse, revision: i64) -> Value {
@@ -85,6 +105,31 @@ pub(super) fn del_json(del: &Del, answer: &pb::DeleteRangeResponse, revision: i6
         object["prev_kvs"] = answer.prev_kvs.iter().map(kv_json).collect();
     }
     object
+}
+
+pub(super) fn event_json(event: &pb::Event) -> Value {
+    let is_put = event.r#type == pb::EventType::Put as i32;
+    let mut object = json!({ "type": if is_put { "put" } else { "delete" } });
+    for (name, kv) in [("kv", &event.kv), ("prev_kv", &event.prev_kv)] {
+        if let Some(kv) = kv {
+            object[name] = kv_json(kv);
+        }
+    }
+    object
+}
+
+/// PUT or DELETE, the revision, the key and its values.
+pub(super) fn event_line(event: &pb::Event) -> String {
+    let pb::KeyValue { key, value, mod_revision, .. } = event.kv.clone().unwrap_or_default();
+    let change = if event.r#type == pb::EventType::Put as i32 {
+        format!("PUT     {mod_revision}  {}  {}", shown(&key), shown(&value))
+    } else {
+        format!("DELETE  {mod_revision}  {}", shown(&key))
+    };
+    match &event.prev_kv {
+        Some(previous) => format!("{change}  (was {})", shown(&previous.value)),
+        None => change,
+    }
 }
 
 fn table(kvs: &[pb::KeyValue]) -> Table {

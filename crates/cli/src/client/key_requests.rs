@@ -26,6 +26,10 @@ pub(super) struct KeyRange {
 }
 
 impl KeyRange {
+    pub(super) fn of_prefix(key: OsString) -> Self {
+        Self { key, range_end: None, prefix: true, from_key: false }
+    }
+
     /// `key` and `range_end` of a request.
     pub(super) fn bounds(&self) -> (Bytes, Bytes) {
         let key = bytes_of(&self.key);
@@ -36,6 +40,16 @@ impl KeyRange {
             None => return (key, Bytes::new()),
         };
         (if key.is_empty() { UNBOUNDED } else { key }, end)
+    }
+
+    /// Whether a key is in the range.
+    pub(super) fn contains(&self) -> impl Fn(&[u8]) -> bool + use<> {
+        let (first, end) = self.bounds();
+        move |key| match &end[..] {
+            [] => key == first,
+            [0] => key >= &first[..],
+            end => (&first[..]..end).contains(&key),
+        }
     }
 
     /// The first key, for messages.

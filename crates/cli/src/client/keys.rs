@@ -103,7 +103,10 @@ pub(super) async fn put(PutArguments { put, connection }: &PutArguments) -> Resu
     }
     let answer = cluster
         .write(&format!("put {}", put.key.display()), async |channel| {
-            KvClient::new(channel).put(cluster.request(request.clone())).await
+            KvClient::new(channel)
+                .max_decoding_message_size(usize::MAX)
+                .put(cluster.request(request.clone()))
+                .await
         })
         .await
         .map_err(failure_with_lease)?

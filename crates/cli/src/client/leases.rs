@@ -164,7 +164,10 @@ async fn list(arguments: &ListArguments) -> Result<(), Failure> {
     let answer = cluster
         .read("lease list", async |channel| {
             let request = cluster.request(pb::LeaseLeasesRequest {});
-            LeaseClient::new(channel).lease_leases(request).await
+            LeaseClient::new(channel)
+                .max_decoding_message_size(usize::MAX)
+                .lease_leases(request)
+                .await
         })
         .await?;
     let leases = answer.into_inner().leases;
@@ -181,7 +184,10 @@ async fn time_to_live(arguments: &TimeToLiveArguments) -> Result<(), Failure> {
     let request = pb::LeaseTimeToLiveRequest { id, keys: arguments.keys };
     let left = cluster
         .read(&format!("lease timetolive {id:x}"), async |channel| {
-            LeaseClient::new(channel).lease_time_to_live(cluster.request(request)).await
+            LeaseClient::new(channel)
+                .max_decoding_message_size(usize::MAX)
+                .lease_time_to_live(cluster.request(request))
+                .await
         })
         .await?
         .into_inner();

@@ -5,6 +5,7 @@ mod endpoints;
 mod follow;
 pub(crate) mod guard;
 mod health;
+mod history;
 mod inspect;
 mod job;
 mod key_output;
@@ -14,10 +15,13 @@ mod leases;
 mod locks;
 mod login;
 mod members;
+mod pages;
+mod revert;
 mod status;
 mod tls;
 mod txn;
 mod txn_input;
+mod usage;
 mod users;
 mod watch;
 
@@ -39,6 +43,9 @@ pub(crate) enum ClientCommand {
     #[command(alias = "compaction")]
     Compact(compact::CompactArguments),
     Watch(watch::WatchArguments),
+    History(history::HistoryArguments),
+    Revert(revert::RevertArguments),
+    Usage(usage::UsageArguments),
     Follow(follow::FollowArguments),
     #[command(subcommand)]
     Lease(leases::LeaseCommand),
@@ -131,6 +138,9 @@ pub(crate) fn run(command: ClientCommand) -> Result<(), Failure> {
             ClientCommand::Txn(arguments) => txn::txn(&arguments).await,
             ClientCommand::Compact(arguments) => compact::compact(&arguments).await,
             ClientCommand::Watch(arguments) => watch::watch(&arguments).await,
+            ClientCommand::History(arguments) => history::run(&arguments).await,
+            ClientCommand::Revert(arguments) => Box::pin(revert::run(&arguments)).await,
+            ClientCommand::Usage(arguments) => usage::run(&arguments).await,
             ClientCommand::Follow(arguments) => follow::follow(&arguments).await,
             ClientCommand::Lease(command) => leases::run(command).await,
             ClientCommand::Lock(arguments) => Box::pin(locks::lock(&arguments)).await,

@@ -381,7 +381,8 @@ async fn change(
     let cluster = connection.cluster()?;
     cluster
         .write(what, async |channel: ClientChannel| {
-            call(&cluster, &mut AuthClient::new(channel)).await
+            call(&cluster, &mut AuthClient::new(channel).max_decoding_message_size(usize::MAX))
+                .await
         })
         .await?;
     if connection.json {
@@ -399,7 +400,8 @@ async fn read<T>(
     let cluster = connection.cluster()?;
     let answer = cluster
         .read(what, async |channel: ClientChannel| {
-            call(&cluster, &mut AuthClient::new(channel)).await
+            call(&cluster, &mut AuthClient::new(channel).max_decoding_message_size(usize::MAX))
+                .await
         })
         .await?;
     Ok(answer.into_inner())

@@ -1,16 +1,14 @@
 //! `watch`: prints every change in order.
 
 use super::Connection;
-use super::key_output::{kv_json, print_simple};
+use super::key_output::{event_json, event_line, print_simple};
 use super::key_requests::KeyRange;
 use crate::failure::Failure;
-use crate::output::{print, print_json, readable};
+use crate::output::{print, print_json};
 use crate::write_out::is_simple;
 use clap::Args;
 use driftless_api as pb;
 use driftless_client::{Revisions, RevisionsError};
-use serde_json::{Map, Value};
-use std::fmt::Write as _;
 
 /// Print each change of a key, or of a range of keys
 #[derive(Args)]
@@ -62,41 +60,18 @@ pub(super) async fn watch(arguments: &WatchArguments) -> Result<(), Failure> {
             RevisionsError::Failed(error) => error.into(),
         })?;
         for event in &revision.events {
-            if let Some(kv) = &event.kv {
-                arguments.print(event, kv)?;
-            }
+            print_event(event, arguments.connection.json)?;
         }
     }
 }
 
-impl WatchArguments {
-    fn print(&self, event: &pb::Event, kv: &pb::KeyValue) -> Result<(), Failure> {
-        let is_put = event.r#type == pb::EventType::Put as i32;
-        if self.connection.json {
-            let mut object = Map::new();
-            let kind = if is_put { "put" } else { "delete" };
-            object.insert("type".to_owned(), Value::from(kind));
-            object.insert("kv".to_owned(), kv_json(kv));
-            if let Some(previous) = &event.prev_kv {
-                object.insert("prev_kv".to_owned(), kv_json(previous));
-            }
-            return print_json(&object);
-        }
-        if is_simple() {
-            print(if is_put { "PUT\n" } else { "DELETE\n" })?;
-            return print_simple(event.prev_kv.iter().chain([kv]));
-        }
-        let kind = if is_put { "PUT   " } else { "DELETE" };
-        let mut line = format!("{kind}  {}  {}", kv.mod_revision, readable(&kv.key));
-        if is_put {
-            line.push_str("  ");
-            line.push_str(&readable(&kv.value));
-        }
-        if let Some(previous) = &event.prev_kv {
-            let previous = readable(&previous.value);
-            write!(line, "  (was {previous})").expect("writing to a String");
-        }
-        line.push('\n');
-        print(&line)
+fn print_event(event: &pb::Event, json: bool) -> Result<(), Failure> {
+    if json {
+        print_json(&event_json(event))
+    } else if is_simple() {
+        print(if event.r#type == pb::EventType::Put as i32 { "PUT\n" } else { "DELETE\n" })?;
+        print_simple(event.prev_kv.iter().chain(&event.kv))
+    } else {
+        print(&(event_line(event) + "\n"))
     }
 }

@@ -315,3 +315,16 @@ fn a_running_command_uses_its_replaced_certificate() {
     cluster.exec(&["put", "k", "after"]);
     watch.expect("after");
 }
+
+/// A client of gRPC refuses responses of more than 4 MiB by default.
+#[test]
+fn the_keys_of_a_lease_are_listed_whatever_their_size() {
+    let cluster = Cluster::of_one();
+    let lease = cluster.json(&["lease", "grant", "600"]);
+    let id = lease["id"].as_str().unwrap();
+    for number in 0..45 {
+        cluster.exec(&["put", &format!("{number}{}", "k".repeat(100_000)), "v", "--lease", id]);
+    }
+    let shown = cluster.json(&["lease", "timetolive", id, "--keys"]);
+    assert_eq!(shown["keys"].as_array().unwrap().len(), 45);
+}

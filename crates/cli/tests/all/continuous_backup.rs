@@ -17,7 +17,7 @@ use std::path::Path;
 use tonic::transport::{Channel, Endpoint};
 
 /// Starts a backup of the running members, and waits for its first snapshot.
-fn start_backup(cluster: &Cluster, directory: &Path, snapshot_every: &str) -> Process {
+pub(crate) fn start_backup(cluster: &Cluster, directory: &Path, snapshot_every: &str) -> Process {
     let mut backup = command(DRIFTLESS);
     backup.args(["backup", "run", "--snapshot-every", snapshot_every]).arg(directory);
     backup.args(["--endpoints", &cluster.client().endpoints]);
@@ -32,7 +32,7 @@ fn stop(mut backup: Process) {
 }
 
 /// Waits until the files of a backup contain a revision.
-fn wait_for(directory: &Path, revision: i64) {
+pub(crate) fn wait_for(directory: &Path, revision: i64) {
     eventually("the backup is up to date", || {
         let last = BackupDirectory::open(directory).unwrap().last_log_revision().unwrap();
         (last >= Some(revision)).then_some(())

@@ -41,6 +41,7 @@ mod replace_etcd;
 mod replacements;
 mod restarts;
 mod restores;
+mod revert;
 mod rollouts;
 mod settings;
 mod slow_requests;
