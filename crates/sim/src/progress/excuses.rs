@@ -4,7 +4,9 @@ use crate::allowance::Allowance;
 use crate::cluster::Cluster;
 use crate::progress::working::works;
 use crate::scenario::Scenario;
+use crate::scenario::outage::MemberFault;
 use crate::stall::Stall;
+use driftless_host::host_of;
 use driftless_node::raft::{GroupId, NodeId, Raft};
 
 /// With this many uncommitted entries, a call through a tiny window times out long before its commit.
@@ -14,7 +16,7 @@ const BACKLOG_MIN: u64 = 50;
 pub(crate) fn excuse(cluster: &Cluster<'_>, stall: Stall) -> Option<Allowance> {
     let Cluster { scenario, lasting, .. } = cluster;
     let groups = || cluster.workload_groups().into_iter().chain([cluster.main_group()]);
-    let is_stuck = groups().any(|group| waits_for_missed_promotion(cluster, group));
+    let is_stuck = groups().any(|group| waits_for_missed_promotion(cluster, group, stall));
     if is_stuck && matches!(stall, Stall::Majority | Stall::Service | Stall::Agreement) {
         return Some(Allowance::MissedPromotion);
     }
@@ -51,26 +53,34 @@ fn has_tiny_window(scenario: &Scenario) -> bool {
     scenario.has_hosts() && scenario.inflight_messages_max == 1 && scenario.message_bytes_max <= 100
 }
 
-/// Whether the working members of `group` can elect no leader, but could if the re-admitted ones knew of their promotions.
-fn waits_for_missed_promotion(cluster: &Cluster<'_>, group: GroupId) -> bool {
-    let working =
-        cluster.replicas(group).filter(|(replica, _)| works(cluster, replica.process.member));
-    let (voting, silent): (Vec<&Raft>, Vec<&Raft>) =
-        working.map(|(_, node)| node.raft()).partition(|raft| raft.may_vote());
-    let Some(newest) = voting.iter().max_by_key(|raft| raft.last()) else { return false };
+/// Whether `group` can elect no leader, but could if its re-admitted voters knew of their promotions.
+fn waits_for_missed_promotion(cluster: &Cluster<'_>, group: GroupId, stall: Stall) -> bool {
+    let (intact, silent): (Vec<&Raft>, Vec<&Raft>) =
+        cluster.replicas(group).map(|(_, node)| node.raft()).partition(|raft| raft.may_vote());
+    let Some(newest) = intact.iter().max_by_key(|raft| raft.last()) else { return false };
     let membership = newest.membership();
 
+    let silent_member = |id: NodeId| silent.iter().find(|raft| raft.id() == id);
     // Such a member has stored its re-admission with this disk, but not the later entry that makes it a voter.
-    let has_missed_promotion = |raft: &Raft| {
+    let has_missed_promotion = |raft: &&Raft| {
         let disk = raft.membership().readmitted.get(&raft.id());
         disk.is_some()
             && disk == membership.readmitted.get(&raft.id())
             && raft.last() < newest.last()
     };
-    let votes = |id: NodeId| voting.iter().any(|raft| raft.id() == id);
-    let would_vote = |id| silent.iter().any(|raft| raft.id() == id && has_missed_promotion(raft));
+    // Only a healthy majority must serve in every group. Any other stall beside a failed voter is that of another group.
+    let has_failed = |id| {
+        let fault = cluster.lasting.failed.get(&host_of(id));
+        stall == Stall::Majority && fault.is_some_and(|fault| prevents_votes(*fault))
+    };
 
     cluster.leader_of(group).is_none()
-        && !membership.is_quorum(votes)
-        && membership.is_quorum(|id| votes(id) || would_vote(id))
+        && !membership.is_quorum(|id| !has_failed(id) && silent_member(id).is_none())
+        && membership
+            .is_quorum(|id| !has_failed(id) && silent_member(id).is_none_or(has_missed_promotion))
+}
+
+fn prevents_votes(fault: MemberFault) -> bool {
+    fault.is_death()
+        || matches!(fault, MemberFault::HungDisk | MemberFault::CutLinks { to_all: true, .. })
 }
