@@ -4,13 +4,15 @@ use super::Connection;
 use super::key_output::{event_json, event_line};
 use super::key_requests::KeyRange;
 use super::pages::current_header;
+use crate::backup::moment::describe;
 use crate::failure::Failure;
 use crate::output::{notify, print_each, print_json_lines};
 use crate::time::format_time;
 use clap::Args;
 use driftless_api as pb;
+use driftless_api::client::MaintenanceClient;
 use driftless_backup::continuous::{BackupDirectory, Recorded};
-use driftless_client::{Revisions, RevisionsError};
+use driftless_client::{Cluster, Revisions, RevisionsError};
 use std::path::{Path, PathBuf};
 
 /// Print the past changes of a key, or of a range of keys
@@ -37,13 +39,15 @@ pub(crate) struct HistoryArguments {
 }
 
 pub(super) async fn run(arguments: &HistoryArguments) -> Result<(), Failure> {
+    arguments.keys.check_order()?;
     let mut printer = Printer { json: arguments.connection.json, has_printed: false };
     match &arguments.backup {
         Some(directory) => read_backup(arguments, directory, &mut printer)?,
         None => read_cluster(arguments, &mut printer).await?,
     }
     if !printer.has_printed {
-        let hint = if arguments.keys.is_one_key() { "; for a prefix, add --prefix" } else { "" };
+        let may_mean_prefix = arguments.keys.is_one_key() && arguments.rev.is_none();
+        let hint = if may_mean_prefix { "; for a prefix, add --prefix" } else { "" };
         notify(&format!("history: no changes were found{hint}"));
     }
     Ok(())
@@ -53,6 +57,7 @@ async fn read_cluster(arguments: &HistoryArguments, printer: &mut Printer) -> Re
     let cluster = arguments.connection.cluster()?;
     let what = format!("history {}", arguments.keys.name());
     let last = current_header(&cluster, &what, &arguments.keys).await?.revision;
+    check_version(&cluster, &what).await?;
     let watch_from = |start_revision| {
         let (key, range_end) = arguments.keys.bounds();
         let watch = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
@@ -73,6 +78,23 @@ async fn read_cluster(arguments: &HistoryArguments, printer: &mut Printer) -> Re
             Err(RevisionsError::Failed(error)) => return Err(error.into()),
         }
     }
+}
+
+/// Old releases of etcd report the progress of a watch before it has caught up, so the history would end too early.
+async fn check_version(cluster: &Cluster, what: &str) -> Result<(), Failure> {
+    let status = cluster.read(what, async |channel| {
+        MaintenanceClient::new(channel).status(cluster.request(pb::StatusRequest {})).await
+    });
+    // A user may lack the permission for this call.
+    let Ok(status) = status.await else { return Ok(()) };
+    let version = status.into_inner().version;
+    let numbers: Vec<u32> = version.split('.').map_while(|part| part.parse().ok()).collect();
+    if matches!(numbers[..], [3, ..4, _] | [3, 4, ..31] | [3, 5, ..13]) {
+        return Err(Failure::new(format!(
+            "{what}: etcd {version} cannot tell where its history ends: use `watch --rev`"
+        )));
+    }
+    Ok(())
 }
 
 /// A damaged file is reported at the end, because the later files may have the wanted changes.
@@ -100,12 +122,16 @@ fn read_backup(
             Err(error) => damage = damage.or(Some(error)),
         }
     }
-    damage.map_or(Ok(()), |error| Err(error.into()))
+    // The backup may have stopped before the change that the user looks for.
+    if let Ok(last) = backup.last() {
+        notify(&format!("history: the backup ends with {}", describe(&last)));
+    }
+    damage.map_or(Ok(()), |error| Err(Failure::new(error.to_string())))
 }
 
 pub(super) fn open_backup(directory: &Path) -> Result<BackupDirectory, Failure> {
     let backup = BackupDirectory::open(directory)?;
-    if backup.cluster_id().is_none() {
+    if backup.is_empty() {
         let shown = directory.display();
         return Err(Failure::new(format!("{shown} is not a directory of `driftless backup run`")));
     }

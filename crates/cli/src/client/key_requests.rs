@@ -1,6 +1,7 @@
 //! The options that make up a `get`, a `put` or a `del`, on the command line and in a transaction.
 
 use super::leases::parse_lease_id;
+use crate::failure::Failure;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
 use driftless_api as pb;
@@ -40,6 +41,14 @@ impl KeyRange {
             None => return (key, Bytes::new()),
         };
         (if key.is_empty() { UNBOUNDED } else { key }, end)
+    }
+
+    /// Refuses a range that can contain no key.
+    pub(super) fn check_order(&self) -> Result<(), Failure> {
+        if self.range_end.as_ref().is_some_and(|end| !end.is_empty() && *end <= self.key) {
+            return Err(Failure::usage("the end of the range must come after its first key"));
+        }
+        Ok(())
     }
 
     /// Whether a key is in the range.

@@ -1,4 +1,4 @@
-//! Reads the keys of a range in their order, a few megabytes at a time.
+//! Reads the keys of a range in their order, in pages.
 
 use super::key_requests::KeyRange;
 use bytes::Bytes;

@@ -20,8 +20,8 @@ const WHAT: &str = "usage";
 /// Show the prefixes and keys that use the most space
 #[derive(Args)]
 #[command(after_help = "\
-A size is that of the current keys and their values. The command reads all of them, a few
-megabytes at a time.
+A size is that of the current keys and their values. The command reads all of them, at most
+500 at a time.
 
 Examples:
   driftless usage
@@ -184,10 +184,10 @@ impl Usage {
         let mut parts =
             vec![format!("Keys: {}, with {}.\n", self.total.keys, human_bytes(self.total.bytes))];
         if let Some(in_use) = in_use {
-            parts[0] += &format!(
+            parts.push(format!(
                 "With its index and its history, the store uses {}. A compaction frees the history.\n",
                 human_bytes(in_use)
-            );
+            ));
         }
         if !self.prefixes.entries.is_empty() {
             let mut table = Table::new(["SIZE", "KEYS", "PREFIX"]);
@@ -224,7 +224,9 @@ mod tests {
                 store.insert(key, random.below(1000) as usize);
             }
             let mut usage = Usage::new(b'/', 5);
-            store.iter().for_each(|(key, bytes)| usage.add(key, *bytes));
+            for (key, bytes) in &store {
+                usage.add(key, *bytes);
+            }
             usage.close_prefixes(0);
 
             let mut sums = BTreeMap::<&[u8], Size>::new();

@@ -272,6 +272,10 @@ fn a_user_needs_only_the_permissions_for_the_prefix() {
     let refused = failed(&cluster.run(&revert(&revision, &["--apply", "--user=reader:secret"])), 1);
     assert!(refused.contains("permission denied"), "{refused}");
 
+    let leased =
+        ["revert", "app/own", "--to-revision", &revision, "--apply", "--user=reader:secret"];
+    assert!(failed(&cluster.run(&leased), 1).contains("permission denied"));
+
     let applied = cluster.json(&revert(&revision, &["--apply", "--user=writer:secret"]));
     assert_eq!((&applied["created"], &applied["lease_forbidden"]), (&2.into(), &1.into()));
 }
@@ -306,6 +310,15 @@ fn the_history_has_each_change_once_and_names_what_it_lacks() {
     let notices = |arguments: &[&str]| String::from_utf8(cluster.run(arguments).stderr).unwrap();
     assert!(notices(&["history", "before", "--backup", backup]).contains("revisions 2 to 2"));
     assert!(notices(&["history", "ap"]).contains("add --prefix"));
+    assert!(
+        notices(&["history", "app", "--backup", backup]).contains("the backup ends with revision")
+    );
+    let files = std::fs::read_dir(&directory).unwrap().map(|it| it.unwrap().path());
+    let last_log = files.filter(|it| it.extension().is_some_and(|it| it == "log")).max().unwrap();
+    std::fs::write(&last_log, [7; 200]).unwrap();
+    let damaged = cluster.run(&["history", "app", "--backup", backup]);
+    assert_eq!(damaged.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&damaged.stderr).contains(last_log.to_str().unwrap()));
     cluster.exec(&["compact", "100"]);
     assert!(notices(&["history", "--prefix", ""]).contains("before 100 were compacted"));
 }
@@ -336,6 +349,30 @@ fn mistakes_are_named_and_change_nothing() {
 
     of_other.push("--from-other-cluster");
     assert_eq!(cluster.json(&of_other)["created"], 1);
+}
+
+#[test]
+fn a_key_that_is_too_large_stops_no_other_and_a_full_store_warns_of_compaction() {
+    let mut cluster = Cluster::of(1);
+    let limits = ["--max-request-bytes=100000", "--quota-backend-bytes=1500000"];
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &limits);
+    cluster.expect_ready("n1");
+    let store = Store::of(&cluster);
+    store.put(format!("app/{}", "a".repeat(60_000)), "v", 0);
+    store.put("app/small", "v", 0);
+    store.delete("app/", "app0");
+
+    let output = cluster.run(&revert("3", &["--apply"]));
+    assert!(output.status.code() == Some(1) && output.stderr.len() < 1000);
+    assert_eq!(store.read().1.into_keys().collect::<Vec<_>>(), ["app/small"]);
+
+    for number in 0..12 {
+        store.put(format!("app/{number}"), vec![0; 90_000], 0);
+    }
+    let revision = store.read().0.to_string();
+    store.delete("app/", "app0");
+    let full = cluster.run(&revert(&revision, &["--apply"]));
+    assert!(String::from_utf8_lossy(&full.stderr).contains("Do not compact"), "{full:?}");
 }
 
 #[test]

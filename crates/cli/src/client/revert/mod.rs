@@ -73,6 +73,7 @@ pub(crate) struct RevertArguments {
 }
 
 pub(super) async fn run(arguments: &RevertArguments) -> Result<(), Failure> {
+    arguments.keys.check_order()?;
     let cluster = arguments.connection.cluster()?;
     let header = current_header(&cluster, WHAT, &arguments.keys).await?;
     let (source, revision) = match &arguments.backup {
@@ -103,7 +104,13 @@ pub(super) async fn run(arguments: &RevertArguments) -> Result<(), Failure> {
             print(&tally.text())
         };
     }
-    result.and(printed)
+    result.and(printed)?;
+    if tally.has(Outcome::TooLarge) {
+        return Err(Failure::new(
+            "revert: put the keys that are too large yourself, or raise --max-request-bytes",
+        ));
+    }
+    Ok(())
 }
 
 impl RevertArguments {
@@ -127,7 +134,7 @@ impl RevertArguments {
         cluster_id: u64,
     ) -> Result<(Source<'static>, i64), Failure> {
         let backup = open_backup(directory)?;
-        if backup.cluster_id() != Some(cluster_id) && !self.from_other_cluster {
+        if backup.cluster_id().is_some_and(|id| id != cluster_id) && !self.from_other_cluster {
             return Err(Failure::new(format!(
                 "revert: {} is the backup of another cluster. If you mean to copy its keys into this one, add \
                  --from-other-cluster",
@@ -160,7 +167,9 @@ impl Revert<'_> {
             if self.arguments.apply {
                 writer::write(self.cluster, &batch, &mut self.tally).await?;
             } else {
-                batch.iter().for_each(|change| self.tally.count(change.outcome()));
+                for change in &batch {
+                    self.tally.count(change.outcome());
+                }
                 print_changes(&batch, self.arguments.connection.json)?;
             }
         }

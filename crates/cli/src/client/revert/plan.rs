@@ -28,6 +28,8 @@ pub(super) enum Outcome {
     LeaseForbidden,
     /// A client has changed it between the read and the write.
     Conflict,
+    /// A transaction is a little larger than the put that has written the key.
+    TooLarge,
 }
 
 /// A write, with the revision of the key that was read.

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Each outcome with its field in JSON, and its text after a number of keys.
-const NAMES: [(Outcome, &str, &str); 9] = [
+const NAMES: [(Outcome, &str, &str); 10] = [
     (Outcome::Created, "created", "created"),
     (Outcome::Overwritten, "overwritten", "overwritten"),
     (Outcome::Deleted, "deleted", "deleted"),
@@ -20,6 +20,7 @@ const NAMES: [(Outcome, &str, &str); 9] = [
         "skipped, because this user may not write them with their lease",
     ),
     (Outcome::Conflict, "conflicts", "skipped, because a client has just changed them"),
+    (Outcome::TooLarge, "too_large", "skipped, because they are too large"),
 ];
 
 pub(super) struct Tally {
@@ -40,6 +41,10 @@ impl Tally {
     /// The number of keys that were written, or would be.
     pub(super) fn changes(&self) -> u64 {
         self.counts.range(..=Outcome::Deleted).map(|(_, count)| count).sum()
+    }
+
+    pub(super) fn has(&self, outcome: Outcome) -> bool {
+        self.counts.contains_key(&outcome)
     }
 
     pub(super) fn json(&self) -> Value {
