@@ -64,6 +64,8 @@ spec:
   replicas: 3
   # No pod becomes ready alone, so Kubernetes must not wait for one before it starts the next.
   podManagementPolicy: Parallel
+  # A new pod has a new address, and the DNS cache of a peer can take 30 seconds to learn it.
+  minReadySeconds: 35
   selector:
     matchLabels:
       app: journal
@@ -79,6 +81,8 @@ spec:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
+          # A control plane node takes no pod, so it must not count.
+          nodeTaintsPolicy: Honor
           labelSelector:
             matchLabels:
               app: journal

@@ -73,6 +73,8 @@ spec:
   serviceName: driftless-members
   replicas: 3
   podManagementPolicy: Parallel
+  # A new pod has a new address, and the DNS cache of a peer can take 30 seconds to learn it.
+  minReadySeconds: 35
   selector:
     matchLabels:
       app.kubernetes.io/name: driftless
