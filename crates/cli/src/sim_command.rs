@@ -10,7 +10,7 @@ use clap::Args;
 use driftless_sim::internal::{DEFAULT_OPTIONS_SEEDS, WORLDS_TO_MEET_ALL};
 use driftless_sim::scenario::Sabotage;
 use driftless_sim::{Campaign, Progress, Scenario, Situation, Verdict};
-use driftless_workload::{SimRecorder, shrink};
+use driftless_workload::{RecordedPart, SimRecorder, shrink};
 use std::io::{IsTerminal, Write};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
@@ -57,11 +57,11 @@ pub(crate) struct SimArguments {
     #[arg(long, value_name = "NUMBERS", value_delimiter = ',', requires = "seed")]
     faults: Option<Vec<usize>>,
 
-    /// Also write the end of the run to this file, which the lesson of `driftless play` opens.
+    /// Also write a part of the run to this file, which the lesson of `driftless play` opens.
     #[arg(long, value_name = "FILE", requires = "seed")]
     record: Option<PathBuf>,
 
-    /// Then show the end of the run in a browser, step by step.
+    /// Then show the failure of the run in a browser, or else a fault and the election after it.
     #[arg(long, requires = "seed")]
     watch: bool,
 
@@ -167,7 +167,12 @@ fn run_seed(seed: u64, arguments: &SimArguments) -> Result<bool, Failure> {
     // If the output is closed (`| head`), the simulation stops.
     let tell = |line: &str| print(&format!("{line}\n")).unwrap_or_else(|failure| failure.exit());
     let is_recorded = arguments.watch || arguments.record.is_some();
-    let mut recorder = is_recorded.then(|| SimRecorder::new(&scenario, &command));
+    let mut recorder = is_recorded.then(|| {
+        // A run repeats exactly, so a first one tells whether there is a failure to show.
+        let fails = driftless_workload::run(scenario.clone(), None, None).failure.is_some();
+        let part = if fails { RecordedPart::End } else { RecordedPart::Failover };
+        SimRecorder::new(&scenario, &command).of_part(part)
+    });
     let outcome = driftless_workload::run(scenario, Some(tell), recorder.as_mut());
     let verdict = match &outcome.failure {
         Some(failure) => format!("FAILED: {failure}"),

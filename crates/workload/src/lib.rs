@@ -16,7 +16,7 @@ mod recorder;
 pub mod search;
 
 pub use clients::LeaseEvents;
-pub use recorder::{STEPS_MAX, SimRecorder};
+pub use recorder::{RecordedPart, STEPS_MAX, SimRecorder};
 
 use bank::Bank;
 use clients::KvWorkload;

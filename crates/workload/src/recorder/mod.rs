@@ -5,7 +5,7 @@ use driftless_kv::{Command, PutRequest, RequestOp};
 use driftless_node::codec::{Entry, EntryKind, PeerFrame};
 use driftless_node::command_in;
 use driftless_node::log::Record;
-use driftless_node::raft::Ticket;
+use driftless_node::raft::{Note, Ticket};
 use driftless_play::recording::{Content, Letter, Trigger, Write};
 use driftless_play::{DiskView, ProcessView, Recording, ServerView};
 use driftless_sim::internal::{EventKind, MemberView, Observation, Observer, StepInput};
@@ -15,9 +15,29 @@ use serde_json::{Map, Value, json};
 /// As many steps as the page shows without a delay: a few seconds of a run.
 pub const STEPS_MAX: usize = 6_000;
 
-/// An observer that records the end of a simulation.
+/// A fault is still in the recording of an election if at most this many observations lie between them.
+const FAULT_AGE_MAX: usize = STEPS_MAX / 4;
+/// The observations after that election.
+const AFTER_ELECTION: usize = STEPS_MAX / 20;
+
+/// The part of a run that is recorded.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RecordedPart {
+    /// The end, where a run fails.
+    End,
+    /// The first fault that an election follows. The end, if there is none.
+    Failover,
+}
+
+/// An observer that records a part of a simulation.
 pub struct SimRecorder {
     recording: Recording,
+    part: RecordedPart,
+    /// The number of observations so far, and at the last fault.
+    observed: usize,
+    last_fault: Option<usize>,
+    /// The number of the last observation that is recorded.
+    last_recorded: Option<usize>,
     about: Map<String, Value>,
 }
 
@@ -32,7 +52,43 @@ impl SimRecorder {
             ("electionTimeout", json!([scenario.election_timeout_us, longest_us])),
         ];
         let about = about.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        Self { recording: Recording::new(STEPS_MAX), about }
+        let recording = Recording::new(STEPS_MAX);
+        Self {
+            recording,
+            part: RecordedPart::End,
+            observed: 0,
+            last_fault: None,
+            last_recorded: None,
+            about,
+        }
+    }
+
+    /// Records this part instead of the end.
+    #[must_use]
+    pub fn of_part(self, part: RecordedPart) -> Self {
+        Self { part, ..self }
+    }
+
+    /// Counts an observation, and returns whether it is recorded.
+    fn admits(&mut self, what: &Observation<'_>) -> bool {
+        self.observed += 1;
+        let follows_fault = self.last_fault.is_some_and(|at| self.observed - at <= FAULT_AGE_MAX);
+        match what {
+            Observation::Event { kind: EventKind::Fault, .. } => {
+                self.last_fault = Some(self.observed)
+            }
+            Observation::Step { notes, .. }
+                if self.part == RecordedPart::Failover && follows_fault =>
+            {
+                let is_failover =
+                    |note: &Note| matches!(note, Note::Elected { term, .. } if term.0 > 1);
+                if notes.iter().any(is_failover) {
+                    self.last_recorded.get_or_insert(self.observed + AFTER_ELECTION);
+                }
+            }
+            _ => {}
+        }
+        self.last_recorded.is_none_or(|last| self.observed <= last)
     }
 
     /// The recording, as the page loads it.
@@ -56,6 +112,9 @@ impl SimRecorder {
 
 impl Observer for SimRecorder {
     fn observe(&mut self, at_us: u64, what: Observation<'_>) {
+        if !self.admits(&what) {
+            return;
+        }
         let recording = &mut self.recording;
         match what {
             Observation::Step { member, input, notes, records } => {
