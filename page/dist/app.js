@@ -5,7 +5,7 @@ import { Lesson } from "./lesson.js";
 import { fromFragment, toFragment } from "./link.js";
 import { addedTo, isEqual } from "./moments.js";
 import { Player } from "./player.js";
-import { loadRecording, parseRecording, RecordingError } from "./recording.js";
+import { loadRecording, nameOf, parseRecording, RecordingError } from "./recording.js";
 import { Attempt } from "./task.js";
 import { t } from "./text.js";
 export class App {
@@ -20,6 +20,8 @@ export class App {
     dialog;
     /** What the model checker found, while its run is shown. */
     finding;
+    /** Whether the recording was opened from a file, which a link cannot name. */
+    isFromFile = false;
     notice;
     /** What the other outcome is. */
     otherTitle = "whatHappened";
@@ -49,11 +51,15 @@ export class App {
         const { lesson, moment = 0 } = this;
         if (lesson)
             lesson.reached = Math.max(lesson.reached, moment + 1);
+        // An answer is true only for the moment of its question.
+        if (this.question?.step !== this.player.step)
+            this.question = undefined;
         this.render();
-        if (this.player.isPlaying)
-            return;
-        clearTimeout(this.linkTimer);
-        this.linkTimer = setTimeout(() => history.replaceState(null, "", this.link()), 300);
+        // Browsers limit how often the address may change.
+        this.linkTimer ??= setTimeout(() => {
+            this.linkTimer = undefined;
+            history.replaceState(null, "", this.link());
+        }, 400);
     }
     /** Whether the page shows this part now. */
     shows(part) {
@@ -99,6 +105,10 @@ export class App {
     }
     /** Changes fields of the page's state. */
     set(fields) {
+        if (fields.dialog)
+            this.notice = undefined;
+        if (fields.dialog === "copy")
+            this.player.pause();
         Object.assign(this, fields);
         this.changed();
     }
@@ -119,8 +129,10 @@ export class App {
         }
     }
     async open(place) {
+        if (place.showsAll)
+            this.showsAll = true;
         if (place.recording)
-            return this.showRecording(await loadRecording(), place);
+            return this.showRecording(await loadRecording(place.recorded), place);
         const isOwn = place.run !== undefined || place.seed !== undefined;
         const named = this.scenes.find(({ id }) => id === place.scene);
         // The texts of a scene are true only for its own cluster.
@@ -167,6 +179,7 @@ export class App {
     async openFile(file) {
         try {
             this.showRecording(parseRecording(await file.text()), {});
+            this.isFromFile = true;
         }
         catch (error) {
             this.showError(error);
@@ -188,6 +201,7 @@ export class App {
         this.lesson = lesson;
         this.original = lesson?.scene.run ?? track.run;
         this.otherTitle = "whatHappened";
+        this.isFromFile = false;
         document.title = lesson ? `${lesson.text.title} · ${t("title")}` : t("title");
         this.selected = this.question = this.dialog = this.finding = this.notice = this.firstIndex = undefined;
         this.player.open(track, step, time);
@@ -217,8 +231,10 @@ export class App {
             place.why = this.question.thing;
         if (other)
             place.other = other.run;
+        if (this.showsAll && lesson)
+            place.showsAll = true;
         if (track.recording)
-            place.recording = true;
+            Object.assign(place, { recording: true, recorded: nameOf(track.recording) });
         if (!track.recording && (!lesson || this.hasActed))
             place.run = track.run;
         if (this.isAtMoment) {

@@ -19,6 +19,10 @@ export function toFragment(place) {
         fields.set("reached", String(place.reached));
     if (place.view)
         fields.set("view", place.view);
+    if (place.showsAll)
+        fields.set("show", "all");
+    if (place.recorded)
+        fields.set("of", place.recorded);
     if (place.why)
         fields.set("why", toText(place.why));
     if (place.run)
@@ -67,6 +71,10 @@ export function fromFragment(fragment) {
         place.other = decode(other);
     if (fields.get("view") === "lanes")
         place.view = "lanes";
+    if (fields.get("show") === "all")
+        place.showsAll = true;
+    if (fields.has("of"))
+        place.recorded = fields.get("of");
     if (why)
         place.why = why;
     return place;

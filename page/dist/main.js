@@ -33,6 +33,7 @@ async function start() {
     addEventListener("popstate", () => void app.openLink(location.hash));
     await app.openLink(location.hash);
     listen(app);
+    addEventListener("focusin", uncoverFocus);
     if (app.isEmbedded)
         tell(app);
     else
@@ -42,6 +43,15 @@ async function start() {
 function focusStory() {
     const next = document.querySelector(".tale .primary") ?? document.querySelector(".task");
     next?.focus({ preventScroll: true });
+}
+/** On a small screen, an answer or a menu lies above the page. It closes when the focus leaves it. */
+function uncoverFocus({ target, relatedTarget }) {
+    const sheet = relatedTarget instanceof Element && relatedTarget.closest(".answer, .menu");
+    if (!sheet || sheet.contains(target) || getComputedStyle(sheet).position !== "fixed")
+        return;
+    if (target.closest(".answer, .menu"))
+        return;
+    app.set({ question: undefined, selected: undefined });
 }
 /** A recording can be dropped anywhere on the page. */
 function acceptFiles() {

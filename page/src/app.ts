@@ -17,7 +17,7 @@ import { Lesson } from "./lesson.js";
 import { fromFragment, type Place, toFragment } from "./link.js";
 import { addedTo, isEqual } from "./moments.js";
 import { Player } from "./player.js";
-import { loadRecording, parseRecording, RecordingError } from "./recording.js";
+import { loadRecording, nameOf, parseRecording, RecordingError } from "./recording.js";
 import type { Part, Scene } from "./scenes.js";
 import { Attempt } from "./task.js";
 import { t } from "./text.js";
@@ -35,6 +35,8 @@ export class App {
   dialog: Dialog | undefined;
   /** What the model checker found, while its run is shown. */
   finding: (Finding & { mutation: Mutation }) | undefined;
+  /** Whether the recording was opened from a file, which a link cannot name. */
+  isFromFile = false;
   notice: string | undefined;
   /** What the other outcome is. */
   otherTitle: "whatHappened" | "withTheRule" = "whatHappened";
@@ -70,10 +72,14 @@ export class App {
   changed(): void {
     const { lesson, moment = 0 } = this;
     if (lesson) lesson.reached = Math.max(lesson.reached, moment + 1);
+    // An answer is true only for the moment of its question.
+    if (this.question?.step !== this.player.step) this.question = undefined;
     this.render();
-    if (this.player.isPlaying) return;
-    clearTimeout(this.linkTimer);
-    this.linkTimer = setTimeout(() => history.replaceState(null, "", this.link()), 300);
+    // Browsers limit how often the address may change.
+    this.linkTimer ??= setTimeout(() => {
+      this.linkTimer = undefined;
+      history.replaceState(null, "", this.link());
+    }, 400);
   }
 
   /** Whether the page shows this part now. */
@@ -138,6 +144,8 @@ export class App {
       >
     >,
   ): void {
+    if (fields.dialog) this.notice = undefined;
+    if (fields.dialog === "copy") this.player.pause();
     Object.assign(this, fields);
     this.changed();
   }
@@ -159,7 +167,8 @@ export class App {
   }
 
   private async open(place: Place): Promise<void> {
-    if (place.recording) return this.showRecording(await loadRecording(), place);
+    if (place.showsAll) this.showsAll = true;
+    if (place.recording) return this.showRecording(await loadRecording(place.recorded), place);
     const isOwn = place.run !== undefined || place.seed !== undefined;
     const named = this.scenes.find(({ id }) => id === place.scene);
     // The texts of a scene are true only for its own cluster.
@@ -205,6 +214,7 @@ export class App {
   async openFile(file: File): Promise<void> {
     try {
       this.showRecording(parseRecording(await file.text()), {});
+      this.isFromFile = true;
     } catch (error) {
       this.showError(error);
     }
@@ -232,6 +242,7 @@ export class App {
     this.lesson = lesson;
     this.original = lesson?.scene.run ?? track.run;
     this.otherTitle = "whatHappened";
+    this.isFromFile = false;
     document.title = lesson ? `${lesson.text.title} · ${t("title")}` : t("title");
     this.selected = this.question = this.dialog = this.finding = this.notice = this.firstIndex = undefined;
     this.player.open(track, step, time);
@@ -259,7 +270,8 @@ export class App {
     if (this.view === "lanes") place.view = "lanes";
     if (this.question) place.why = this.question.thing;
     if (other) place.other = other.run;
-    if (track.recording) place.recording = true;
+    if (this.showsAll && lesson) place.showsAll = true;
+    if (track.recording) Object.assign(place, { recording: true, recorded: nameOf(track.recording) });
     if (!track.recording && (!lesson || this.hasActed)) place.run = track.run;
     if (this.isAtMoment) {
       if (moment > 0) place.moment = moment + 1;

@@ -16,6 +16,9 @@ const RECORDING = "recording";
 export interface Place {
   scene?: string;
   recording?: true;
+  /** Tells that recording from others at the same address. */
+  recorded?: string;
+  showsAll?: true;
   /** From 1 on. */
   moment?: number;
   /** How many moments the visitor had seen. */
@@ -37,6 +40,8 @@ export function toFragment(place: Place): string {
   if (place.time !== undefined) fields.set("at", String(Math.round(place.time)));
   if (place.reached) fields.set("reached", String(place.reached));
   if (place.view) fields.set("view", place.view);
+  if (place.showsAll) fields.set("show", "all");
+  if (place.recorded) fields.set("of", place.recorded);
   if (place.why) fields.set("why", toText(place.why));
   if (place.run) fields.set("run", encode(place.run));
   if (place.other) fields.set("other", encode(place.other));
@@ -73,6 +78,8 @@ export function fromFragment(fragment: string): Place {
   if (run) place.run = decode(run);
   if (other) place.other = decode(other);
   if (fields.get("view") === "lanes") place.view = "lanes";
+  if (fields.get("show") === "all") place.showsAll = true;
+  if (fields.has("of")) place.recorded = fields.get("of")!;
   if (why) place.why = why;
   return place;
 }

@@ -33,6 +33,7 @@ async function start(): Promise<void> {
   addEventListener("popstate", () => void app.openLink(location.hash));
   await app.openLink(location.hash);
   listen(app);
+  addEventListener("focusin", uncoverFocus);
   if (app.isEmbedded) tell(app);
   else acceptFiles();
 }
@@ -41,6 +42,14 @@ async function start(): Promise<void> {
 function focusStory(): void {
   const next = document.querySelector<HTMLElement>(".tale .primary") ?? document.querySelector(".task");
   next?.focus({ preventScroll: true });
+}
+
+/** On a small screen, an answer or a menu lies above the page. It closes when the focus leaves it. */
+function uncoverFocus({ target, relatedTarget }: FocusEvent): void {
+  const sheet = relatedTarget instanceof Element && relatedTarget.closest(".answer, .menu");
+  if (!sheet || sheet.contains(target as Element) || getComputedStyle(sheet).position !== "fixed") return;
+  if ((target as Element).closest(".answer, .menu")) return;
+  app.set({ question: undefined, selected: undefined });
 }
 
 /** A recording can be dropped anywhere on the page. */

@@ -12,11 +12,17 @@ import { t } from "./text.js";
 /** The recording cannot be shown. The message says why, in the language of the page. */
 export class RecordingError extends Error {}
 
-/** Loads the recording beside the page, which `driftless sim --watch` serves. */
-export async function loadRecording(): Promise<Track> {
+/** Loads the recording beside the page, which `driftless sim --watch` serves. It must have this name, if one is given. */
+export async function loadRecording(name?: string): Promise<Track> {
   const response = await fetch("recording.json");
   if (!response.ok) throw new RecordingError(t("noRecording"));
-  return parseRecording(await response.text());
+  const track = parseRecording(await response.text());
+  if (name !== undefined && name !== nameOf(track.recording!)) throw new RecordingError(t("noRecording"));
+  return track;
+}
+
+export function nameOf({ seed, until }: Recording): string {
+  return `${seed}-${until}`;
 }
 
 /** Reads a recording. */

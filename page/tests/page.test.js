@@ -137,6 +137,104 @@ describe("the page", { skip }, () => {
     files.stop();
   });
 
+  test("an answer closes when the moment changes", async () => {
+    await visitor.load("#write/2");
+    for (const move of ["app.next()", "player.back()", `app.act({ do: "crash", server: 3 })`]) {
+      await visitor.see(`app.ask({ type: "server", server: 1 })`);
+      await browser.until(has(".answer"));
+      await visitor.see(move);
+      await visitor.until(`(await pass(1000), !(${has(".answer")}))`);
+    }
+  });
+
+  test("the address follows the time, and a shared link shows what its sender saw", async () => {
+    await visitor.load("#write");
+    await visitor.see("(app.set({ showsAll: true }), player.play())");
+    await visitor.until(`(await pass(100), player.isPlaying && location.hash.includes("at="))`);
+    await visitor.use("copy");
+    await browser.until(`document.querySelectorAll("dialog textarea")[2]?.value.length > 100`);
+    const link = await browser.evaluate(`document.querySelector("dialog textarea").value`);
+    const seen = "[player.step, Math.round(player.time), app.showsAll]";
+    const before = await visitor.see(seen);
+    await browser.open("about:blank", "body");
+    await browser.open(link);
+    assert.deepEqual(await visitor.see(seen), before);
+    await visitor.see("app.set({ showsAll: false })");
+  });
+
+  test("the recording of the README shows a fault, and the election after it", async () => {
+    const simulation = await watch(["sim", "--seed", "7"]);
+    await browser.open(simulation.address);
+    const events = await visitor.see(`steps.map(({ event }) => event.kind ?? event.type).join()`);
+    assert.match(events, /\bfault\b.*\belected\b/);
+    simulation.stop();
+    await visitor.load("");
+  });
+
+  test("a link to a recording opens no other one", async () => {
+    const simulation = await watch(failingSimulation());
+    await browser.open(simulation.address);
+    const link = await browser.until(`location.hash.includes("of=") && location.hash`);
+    await visitor.see(`app.openLink(${JSON.stringify(link.replace("of=", "of=1"))})`);
+    await visitor.until("app.notice && !player.track.recording");
+    simulation.stop();
+    await visitor.see(`app.act({ do: "crash", server: 1 })`);
+    await visitor.until(`app.notice.includes("does not answer")`);
+    await visitor.load("");
+  });
+
+  test("mistakes in a dialog are named above it", async () => {
+    await visitor.load("#write");
+    await visitor.use("cluster");
+    await visitor.write("seed", "-1");
+    assert.ok(await browser.evaluate(`document.querySelector("[name=seed]").validity.rangeUnderflow`));
+    await visitor.choosesFile("recordingFile", fileURLToPath(import.meta.url));
+    await browser.until(`document.querySelector("dialog .notice")?.textContent.includes("not a recording")`);
+    await visitor.use("closeNotice");
+  });
+
+  test("the second click of a double click does not undo a task", async () => {
+    await visitor.load("#write");
+    await visitor.see("app.toMoment(app.lesson.milestones.length - 1)");
+    await visitor.use("showMe");
+    await visitor.until("app.hasActed");
+    await browser.evaluate(`document.querySelectorAll(".task button").forEach(
+      (it) => it.dispatchEvent(new MouseEvent("click", { detail: 2 })))`);
+    assert.equal(await visitor.see("player.track.run.actions.filter((it) => app.isOwn(it)).length"), 1);
+  });
+
+  for (const [width, height] of [
+    [360, 640],
+    [1280, 800],
+  ]) {
+    test(`the keyboard reaches each control, and it is seen, at ${width} × ${height}`, async () => {
+      await browser.resize(width, height);
+      await visitor.load("#?seed=3");
+      await visitor.see(`(player.hold(), await app.act({ do: "write", key: "balance", value: "1" }))`);
+      await visitor.see(`app.ask({ type: "server", server: 1 })`);
+      const reached = new Set();
+      for (let presses = 0; presses < 150; presses++) {
+        await browser.press("Tab");
+        await browser.drawn();
+        const { name, isSeen } = await browser.evaluate(`(() => {
+          const element = document.activeElement;
+          const { x, y, width, height } = element.getBoundingClientRect();
+          const top = document.elementFromPoint(x + width / 2, y + height / 2);
+          const cover = top?.closest("footer, .answer, .menu");
+          return { name: element.dataset.control, isSeen: top !== null && (!cover || cover.contains(element)) };
+        })()`);
+        if (name === "home" && reached.has(name)) break;
+        assert.ok(!name || isSeen, `${name} is hidden`);
+        reached.add(name);
+      }
+      assert.ok(
+        ["write", "client", "cluster", "server"].every((name) => reached.has(name)),
+        [...reached].join(),
+      );
+      await browser.resize(1366, 768);
+    });
+  }
+
   test("the first scenes can be done with the keyboard alone, and are read aloud", async () => {
     await visitor.load("");
     const isFocused = (/** @type {string} */ selector) =>

@@ -24,6 +24,10 @@ export function answer(app) {
     const { title, answer, gloss, evidence, message, rule, step, more } = explain(player.track, question.step, question.thing);
     const words = rule === undefined || !app.shows("rules") ? undefined : catalog?.rules[rule];
     const at = step === undefined ? undefined : player.track.moments.steps[step];
+    const goThere = () => {
+        player.jump(step);
+        app.ask(question.thing);
+    };
     return h("section", {
         key: "answer",
         class: "answer",
@@ -53,7 +57,7 @@ export function answer(app) {
         h("ul", {}, more.map(({ label, thing }, key) => h("li", { key }, h("button", { class: "link", "data-control": "ledToThis", onclick: () => app.ask(thing) }, plain(label))))),
     ], at &&
         step !== player.step &&
-        h("button", { class: "go", "data-control": "goThere", onclick: () => player.jump(step) }, t("goThere")));
+        h("button", { class: "go", "data-control": "goThere", onclick: goThere }, t("goThere")));
 }
 function picture(evidence) {
     if (evidence.type === "majority") {

@@ -5,6 +5,8 @@ import { inFull } from "../say.js";
 import { capitalize, t } from "../text.js";
 import { checkbox, choice, closeDialog, field, frame, input } from "./dialog.js";
 const roles = ["voter", "learner", "witness", "spare"];
+/** The browser refuses other seeds, and names the limits. */
+const SEED = { type: "number", min: 0, max: 2 ** 32 - 1 };
 /** What the visitor chose for the next cluster. */
 const plan = {
     roles: ["voter", "voter", "voter", "voter", "voter"],
@@ -32,7 +34,7 @@ export function clusterDialog(app) {
         onclick: () => resize(size),
     }, size))), h("div", { class: "roles" }, plan.roles.map((role, at) => field(`S${at + 1}`, choice("role", role, roles.map((option) => [option, t(option)]), (value) => {
         plan.roles[at] = value;
-    })))), options(app), field(t("seed"), input("seed", String(app.player.track.run.seed), "number")), h("button", { class: "primary", "data-control": "start" }, t("start"))), h("h3", {}, t("randomRun")), h("p", {}, t("randomRunText")), h("form", {
+    })))), options(app), field(t("seed"), input("seed", String(app.player.track.run.seed), SEED)), h("button", { class: "primary", "data-control": "start" }, t("start"))), h("h3", {}, t("randomRun")), h("p", {}, t("randomRunText")), h("form", {
         class: "inline",
         onsubmit: (event) => {
             event.preventDefault();
@@ -40,7 +42,7 @@ export function clusterDialog(app) {
             history.pushState(null, "", `#?seed=${seed}`);
             void app.openLink(location.hash);
         },
-    }, field(t("seed"), input("drawnSeed", "1", "number")), h("button", { "data-control": "open" }, t("open"))), h("h3", {}, t("openRecording")), h("p", {}, t("openRecordingText")), h("input", {
+    }, field(t("seed"), input("drawnSeed", "1", SEED)), h("button", { "data-control": "open" }, t("open"))), h("h3", {}, t("openRecording")), h("p", {}, t("openRecordingText")), h("input", {
         type: "file",
         accept: ".json,application/json",
         "data-control": "recordingFile",

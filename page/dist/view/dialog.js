@@ -1,6 +1,7 @@
 /** The frame of dialogs, and the small controls that they share. */
 import { h } from "../dom.js";
 import { t } from "../text.js";
+import { notice } from "./notice.js";
 export function frame(app, title, ...content) {
     return h("dialog", {
         key: title,
@@ -9,7 +10,7 @@ export function frame(app, title, ...content) {
         onclose: () => app.set({ dialog: undefined }),
         // A press beside the dialog closes it.
         onclick: (event) => event.target === event.currentTarget && closeDialog(),
-    }, h("div", {}, h("header", {}, h("h2", {}, title), h("button", { class: "close", "data-control": "close", "aria-label": t("close"), onclick: closeDialog }, "✕")), content));
+    }, h("div", {}, h("header", {}, h("h2", {}, title), h("button", { class: "close", "data-control": "close", "aria-label": t("close"), onclick: closeDialog }, "✕")), content, notice(app)));
 }
 /** Closes the open dialog and returns the focus to where it was. */
 export function closeDialog() {
@@ -31,8 +32,8 @@ export function checkbox(name, label, isChecked, change) {
     return h("label", { class: "check" }, h("input", { type: "checkbox", "data-control": name, checked: isChecked, onchange }), label);
 }
 /** A field of a form, which is called like the control. */
-export function input(name, value, type = "text") {
+export function input(name, value, kind = { type: "text" }) {
     // The value is set only once. The page is drawn again while the visitor types.
     const created = (element) => element.setAttribute("value", value);
-    return h("input", { name, "data-control": name, type, created, autocomplete: "off", size: 8 });
+    return h("input", { name, "data-control": name, ...kind, created, autocomplete: "off", size: 8 });
 }

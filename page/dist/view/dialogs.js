@@ -118,7 +118,7 @@ function copyDialog(app) {
     const embedded = new URL(address);
     embedded.search = "?embed";
     if (track.recording) {
-        return frame(app, t("copy"), copyable(app, "copyCommand", `${track.recording.command} --watch`), copyable(app, "copyLink", address.href));
+        return frame(app, t("copy"), copyable(app, "copyCommand", `${track.recording.command} --watch`), app.isFromFile ? h("p", {}, t("noLinkToFile")) : copyable(app, "copyLink", address.href));
     }
     const run = { ...track.run, until: Math.round(time) };
     if (test?.link !== link) {
@@ -131,7 +131,7 @@ function copyDialog(app) {
             app.changed();
         });
     }
-    return frame(app, t("copy"), copyable(app, "copyLink", address.href), /^(localhost|127\.[\d.]+|\[::1\])$/.test(address.hostname) && h("p", {}, t("localLink")), copyable(app, "copyCommand", asCommand(run)), copyable(app, "copyTest", test.text), copyable(app, "copyEmbed", `<iframe src="${embedded.href}" width="720" height="520" title="${t("title")}"></iframe>`));
+    return frame(app, t("copy"), copyable(app, "copyLink", address.href), /^(localhost|127\.[\d.]+|\[::1\])$/.test(address.hostname) && h("p", {}, t("localLink")), app.finding && h("p", {}, t("linkLacksFinding")), copyable(app, "copyCommand", asCommand(run)), copyable(app, "copyTest", test.text), copyable(app, "copyEmbed", `<iframe src="${embedded.href}" width="720" height="520" title="${t("title")}"></iframe>`));
 }
 /** The text that was copied last. */
 let copied = "";

@@ -9,6 +9,7 @@ import { dialog } from "./dialogs.js";
 import { header, pageTools } from "./header.js";
 import { laneKey, lanes } from "./lanes.js";
 import { logs } from "./logs.js";
+import { notice } from "./notice.js";
 import { reason } from "./reason.js";
 import { sidesOf } from "./side.js";
 import { stage } from "./stage.js";
@@ -40,7 +41,7 @@ export function page(app) {
         h("div", { key: "more", class: "more" }, other
             ? h("section", { key: "other", class: "other" }, outcome(app, other), h("p", { class: "said" }, rich(say(other.track, other.topic))), logs(app, other))
             : app.shows("history") && steps(app, own), (app.shows("properties") || Object.keys(own.state.broken).length > 0) && safety(app, own)), h("div", { key: "tools", class: "tools" }, pageTools(app))), app.shows("time") &&
-        h("footer", {}, h("div", {}, controls(app), app.shows("history") && markKey()), timeline(app)), header(app), notice(app), h("p", { key: "live", class: "hidden", "aria-live": "polite" }, !app.player.isPlaying && spoken(app, own)), dialog(app, own));
+        h("footer", {}, h("div", {}, controls(app), app.shows("history") && markKey()), timeline(app)), header(app), !app.dialog && notice(app), h("p", { key: "live", class: "hidden", "aria-live": "polite" }, !app.player.isPlaying && spoken(app, own)), dialog(app, own));
 }
 /** What a screen reader says when time stops. */
 function spoken(app, { track, topic }) {
@@ -73,15 +74,6 @@ function headline(app, { track, topic }) {
     return h("div", { key: "headline", class: "headline" }, h("p", {}, h("span", {}, rich(say(track, topic))), " ", hasReason &&
         h("button", { class: "link", "data-control": "why", onclick: () => app.ask({ type: "step", step: topic }) }, t("why"))), (app.shows("history") || app.view === "lanes") &&
         h("div", { class: "views", role: "group", "aria-label": t("view") }, view("stage"), view("lanes")));
-}
-function notice(app) {
-    if (!app.notice)
-        return null;
-    return h("div", { key: "notice", class: "notice", role: "status" }, h("p", {}, app.notice), h("button", {
-        "aria-label": t("close"),
-        "data-control": "closeNotice",
-        onclick: () => app.set({ notice: undefined }),
-    }, "✕"));
 }
 /** One scene without controls. A press or a key continues it. */
 function embedded(app, side, classes) {

@@ -54,7 +54,7 @@ export function task(app) {
 function onward(app, { scene }) {
     const next = app.scenes[app.scenes.indexOf(scene) + 1];
     if (!next)
-        return null;
+        return h("span", { class: "end" }, t("lessonEnds"));
     const label = t("nextScene", { title: texts.scenes[next.id]?.title ?? "" });
     return button("nextScene", label, () => app.openScene(next.id), "primary");
 }
@@ -78,5 +78,7 @@ function help(app, lesson, { hint, step, mustGoBack, mustReturn }) {
     ];
 }
 function button(name, label, press, kind) {
-    return h("button", { key: name, class: kind, "data-control": name, onclick: () => void press() }, label);
+    // The first click of a double click replaces the buttons, so the second one would press another.
+    const onclick = (event) => event.detail < 2 && void press();
+    return h("button", { key: name, class: kind, "data-control": name, onclick }, label);
 }

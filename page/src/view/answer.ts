@@ -30,6 +30,10 @@ export function answer(app: App): Child {
   );
   const words = rule === undefined || !app.shows("rules") ? undefined : catalog?.rules[rule];
   const at = step === undefined ? undefined : player.track.moments.steps[step];
+  const goThere = () => {
+    player.jump(step!);
+    app.ask(question.thing);
+  };
   return h(
     "section",
     {
@@ -92,11 +96,7 @@ export function answer(app: App): Child {
     ],
     at &&
       step !== player.step &&
-      h(
-        "button",
-        { class: "go", "data-control": "goThere", onclick: () => player.jump(step!) },
-        t("goThere"),
-      ),
+      h("button", { class: "go", "data-control": "goThere", onclick: goThere }, t("goThere")),
   );
 }
 

@@ -12,6 +12,9 @@ import type { Side } from "./side.js";
 type Role = NonNullable<ServerSetup["role"]>;
 const roles: Role[] = ["voter", "learner", "witness", "spare"];
 
+/** The browser refuses other seeds, and names the limits. */
+const SEED = { type: "number", min: 0, max: 2 ** 32 - 1 };
+
 /** What the visitor chose for the next cluster. */
 const plan = {
   roles: ["voter", "voter", "voter", "voter", "voter"] as Role[],
@@ -74,7 +77,7 @@ export function clusterDialog(app: App): Node {
         ),
       ),
       options(app),
-      field(t("seed"), input("seed", String(app.player.track.run.seed), "number")),
+      field(t("seed"), input("seed", String(app.player.track.run.seed), SEED)),
       h("button", { class: "primary", "data-control": "start" }, t("start")),
     ),
     h("h3", {}, t("randomRun")),
@@ -90,7 +93,7 @@ export function clusterDialog(app: App): Node {
           void app.openLink(location.hash);
         },
       },
-      field(t("seed"), input("drawnSeed", "1", "number")),
+      field(t("seed"), input("drawnSeed", "1", SEED)),
       h("button", { "data-control": "open" }, t("open")),
     ),
     h("h3", {}, t("openRecording")),

@@ -4,6 +4,7 @@ import type { App } from "../app.js";
 import type { Control } from "../controls.js";
 import { type Child, h, type Node } from "../dom.js";
 import { t } from "../text.js";
+import { notice } from "./notice.js";
 
 export function frame(app: App, title: string, ...content: Child[]): Node {
   return h(
@@ -30,6 +31,7 @@ export function frame(app: App, title: string, ...content: Child[]): Node {
         ),
       ),
       content,
+      notice(app),
     ),
   );
 }
@@ -80,8 +82,8 @@ export function checkbox(
 }
 
 /** A field of a form, which is called like the control. */
-export function input(name: Control, value: string, type = "text"): Node {
+export function input(name: Control, value: string, kind: object = { type: "text" }): Node {
   // The value is set only once. The page is drawn again while the visitor types.
   const created = (element: HTMLElement) => element.setAttribute("value", value);
-  return h("input", { name, "data-control": name, type, created, autocomplete: "off", size: 8 });
+  return h("input", { name, "data-control": name, ...kind, created, autocomplete: "off", size: 8 });
 }

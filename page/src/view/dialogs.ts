@@ -237,7 +237,7 @@ function copyDialog(app: App): Node {
       app,
       t("copy"),
       copyable(app, "copyCommand", `${track.recording.command} --watch`),
-      copyable(app, "copyLink", address.href),
+      app.isFromFile ? h("p", {}, t("noLinkToFile")) : copyable(app, "copyLink", address.href),
     );
   }
   const run = { ...track.run, until: Math.round(time) };
@@ -259,6 +259,7 @@ function copyDialog(app: App): Node {
     t("copy"),
     copyable(app, "copyLink", address.href),
     /^(localhost|127\.[\d.]+|\[::1\])$/.test(address.hostname) && h("p", {}, t("localLink")),
+    app.finding && h("p", {}, t("linkLacksFinding")),
     copyable(app, "copyCommand", asCommand(run)),
     copyable(app, "copyTest", test.text),
     copyable(

@@ -11,6 +11,7 @@ import { dialog } from "./dialogs.js";
 import { header, pageTools } from "./header.js";
 import { laneKey, lanes } from "./lanes.js";
 import { logs } from "./logs.js";
+import { notice } from "./notice.js";
 import { reason } from "./reason.js";
 import { type Side, sidesOf } from "./side.js";
 import { stage } from "./stage.js";
@@ -80,7 +81,7 @@ export function page(app: App): Node {
     app.shows("time") &&
       h("footer", {}, h("div", {}, controls(app), app.shows("history") && markKey()), timeline(app)),
     header(app),
-    notice(app),
+    !app.dialog && notice(app),
     h(
       "p",
       { key: "live", class: "hidden", "aria-live": "polite" },
@@ -170,24 +171,6 @@ function headline(app: App, { track, topic }: Side): Node {
     ),
     (app.shows("history") || app.view === "lanes") &&
       h("div", { class: "views", role: "group", "aria-label": t("view") }, view("stage"), view("lanes")),
-  );
-}
-
-function notice(app: App): Child {
-  if (!app.notice) return null;
-  return h(
-    "div",
-    { key: "notice", class: "notice", role: "status" },
-    h("p", {}, app.notice),
-    h(
-      "button",
-      {
-        "aria-label": t("close"),
-        "data-control": "closeNotice",
-        onclick: () => app.set({ notice: undefined }),
-      },
-      "✕",
-    ),
   );
 }
 

@@ -85,7 +85,7 @@ export function task(app: App): Child {
 
 function onward(app: App, { scene }: Lesson): Child {
   const next = app.scenes[app.scenes.indexOf(scene) + 1];
-  if (!next) return null;
+  if (!next) return h("span", { class: "end" }, t("lessonEnds"));
   const label = t("nextScene", { title: texts.scenes[next.id]?.title ?? "" });
   return button("nextScene", label, () => app.openScene(next.id), "primary");
 }
@@ -108,5 +108,7 @@ function help(app: App, lesson: Lesson, { hint, step, mustGoBack, mustReturn }: 
 }
 
 function button(name: Control, label: string, press: () => unknown, kind?: string): Node {
-  return h("button", { key: name, class: kind, "data-control": name, onclick: () => void press() }, label);
+  // The first click of a double click replaces the buttons, so the second one would press another.
+  const onclick = (event: MouseEvent) => event.detail < 2 && void press();
+  return h("button", { key: name, class: kind, "data-control": name, onclick }, label);
 }
