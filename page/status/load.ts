@@ -6,18 +6,27 @@ import type { Login } from "./login.js";
 import { freshFacts, problemsOf, type Report, type Share } from "./report.js";
 
 const ROWS_MAX = 8;
+/** A member reports at most this many clients, and prefixes. */
+const SHARES_MAX = 10;
 
 export function load(report: Report, login: Login): Child {
-  const requests = report.members.flatMap((member) => freshFacts(report, member)?.requests ?? []);
-  const clients = sum(requests.flatMap((it) => it.clients));
-  const prefixes = sum(requests.flatMap((it) => it.prefixes));
-  let content: Child = h("div", { class: "tables" }, table("client", clients), table("key prefix", prefixes));
-  if (report.is_redacted) {
+  const requests = report.members.map((member) => freshFacts(report, member)?.requests);
+  const tables = [
+    table(
+      "client",
+      requests.map((it) => it?.clients),
+    ),
+    table(
+      "key prefix",
+      requests.map((it) => it?.prefixes),
+    ),
+  ];
+  let content: Child = h("div", { class: "tables" }, tables);
+  const isHidden = report.is_redacted || login.hasLeft;
+  if (isHidden) {
     content = hidden(report, login);
-  } else if (clients.length + prefixes.length === 0) content = h("p", { class: "note" }, "No requests.");
-  // A reload forgets the token, and everything that it has shown.
-  const logOut =
-    login.token && !report.is_redacted && h("button", { onclick: () => location.reload() }, "Log out");
+  } else if (!tables.some(Boolean)) content = h("p", { class: "note" }, "No requests.");
+  const logOut = login.token && !isHidden && h("button", { onclick: () => login.logOut() }, "Log out");
   return h(
     "section",
     { class: "load" },
@@ -51,13 +60,15 @@ function sum(shares: Share[]): Share[] {
   return [...sums.values()].sort((one, other) => other.time_us - one.time_us).slice(0, ROWS_MAX);
 }
 
-function table(kind: string, shares: Share[]): Child {
-  const rows = shares.map(({ name, requests, bytes, time_us }) =>
+/** `lists` has the shares of each member, if it has reported them. */
+function table(kind: string, lists: (Share[] | undefined)[]): Child {
+  const bound = lists.every((list) => list && list.length < SHARES_MAX) ? "" : "≥ ";
+  const rows = sum(lists.flatMap((list) => list ?? [])).map(({ name, requests, bytes, time_us }) =>
     h(
       "tr",
       {},
       h("th", { scope: "row" }, h("bdi", {}, name || '""')),
-      [count(requests), size(bytes), duration(time_us / 1000)].map((text) => h("td", {}, text)),
+      [count(requests), size(bytes), duration(time_us / 1000)].map((text) => h("td", {}, bound + text)),
     ),
   );
   const columns = [kind, "requests", "bytes", "time"].map((name) => h("th", { scope: "col" }, name));

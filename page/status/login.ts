@@ -7,10 +7,19 @@ const AUTHENTICATE = "v3/auth/authenticate";
 
 export class Login {
   token = "";
+  /** Whether the last report was for a user who has logged out. */
+  hasLeft = false;
   #hasGateway: boolean | undefined;
   #failure = "";
 
   constructor(private readonly render: () => void) {}
+
+  /** Takes effect at once, because the member may not answer. */
+  logOut(): void {
+    this.token = "";
+    this.hasLeft = true;
+    this.render();
+  }
 
   /** The member hid the clients from a request with this token. */
   async refused(token: string): Promise<void> {

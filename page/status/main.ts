@@ -54,7 +54,11 @@ async function ask(): Promise<void> {
     signal: AbortSignal.timeout(TIMEOUT_MS),
   });
   if (!response.ok) throw new Error(response.statusText);
-  report = merge(report, parse(await response.text()));
+  const text = await response.text();
+  // The user may have logged out meanwhile.
+  if (token !== login.token) return;
+  report = merge(report, parse(text));
+  login.hasLeft = false;
   if (report.is_redacted) await login.refused(token);
 }
 

@@ -170,7 +170,7 @@ function ring(report: Report): Child {
       "g",
       { class: look(facts), transform: `translate(${x} ${y}) scale(${radius / 36})` },
       h("circle", { r: 36 }),
-      h("text", { class: label!.length > 5 ? "name is-long" : "name", y: -1 }, label),
+      h("text", { class: width([...label!]) > 5 ? "name is-long" : "name", y: -1 }, label),
       h("text", { y: 15 }, facts ? `term ${facts.term}` : (causes(report, member)[0] ?? "no report")),
     ),
   );
@@ -185,15 +185,23 @@ function ring(report: Report): Child {
   );
 }
 
+/** The width in Latin letters. M, W, the scripts of East Asia and emoji count twice. */
+function width(letters: string[]): number {
+  return (
+    letters.length + letters.filter((letter) => /[MW\u1100-\u2025\u2027-\u{10ffff}]/u.test(letter)).length
+  );
+}
+
 /** Labels that fit into a disc. Long names are cut to the part in which they differ. */
 function shorten(names: string[]): string[] {
-  const LENGTH = 8;
+  const WIDTH = 8;
   const all = names.map((name) => [...name]);
   const difference = all[0]?.findIndex((letter, at) => all.some((other) => other[at] !== letter)) ?? 0;
   return all.map((letters) => {
-    if (letters.length <= LENGTH) return letters.join("");
-    const from = Math.max(0, Math.min(difference - 3, letters.length - LENGTH + 2));
-    const until = from + LENGTH - 2;
+    if (width(letters) <= WIDTH) return letters.join("");
+    const length = width(letters) > letters.length ? WIDTH / 2 : WIDTH - 2;
+    const from = Math.max(0, Math.min(difference - length / 2, letters.length - length));
+    const until = from + length;
     return `${from > 0 ? "…" : ""}${letters.slice(from, until).join("")}${until < letters.length ? "…" : ""}`;
   });
 }

@@ -12,6 +12,7 @@ const rate = (value: number) => `${amount(value)}/s`;
 const SERIES = [
   { field: "writes", name: "writes", write: rate },
   { field: "reads", name: "reads", write: rate },
+  { field: "failures", name: "failed requests", write: rate },
   { field: "request_ms", name: "mean request time", write: duration },
   { field: "sync_ms", name: "slowest sync time", write: duration },
   { field: "round_trip_ms", name: "longest round trip", write: duration },
@@ -50,7 +51,7 @@ export function plots(report: Report, render: () => void): Child {
     const top = roundUp(highest);
     const value = shown?.[field] ?? null;
     const { line, area } = steps(history, x, (point) =>
-      point[field] === null ? null : 100 - (100 * point[field]) / top,
+      typeof point[field] === "number" ? 100 - (100 * point[field]) / top : null,
     );
     const marks = report.elections
       .filter(({ at_ms }) => x(at_ms) > 0)
@@ -113,7 +114,7 @@ function steps(history: Point[], x: Scale, y: (point: Point) => number | null) {
   return { line, area };
 }
 
-/** A band from each election to the next. */
+/** A band from each election to the next, with gaps for the times without a leader. */
 function terms(report: Report, x: Scale): Child {
   const bands = report.elections.map(({ at_ms, term, leader }, at) => {
     const from = x(at_ms);
@@ -131,7 +132,40 @@ function terms(report: Report, x: Scale): Child {
       )
     );
   });
-  return h("div", { class: "terms" }, h("p", {}, "terms"), h("svg", { "aria-hidden": "true" }, bands));
+  const gaps = leaderless(report.history).map(({ from, until }) => {
+    const width = x(until) - x(from);
+    return (
+      width > 0 &&
+      h(
+        "svg",
+        { class: "gap", x: `${x(from)}%`, width: `${width}%` },
+        h(
+          "rect",
+          { width: "100%", height: "100%" },
+          h("title", {}, `no leader for ${duration(until - from)}`),
+        ),
+        width > 11 && h("text", { class: width < 30 && "is-tight", x: 6, y: 14 }, "no leader"),
+      )
+    );
+  });
+  const label = `terms; times without a leader: ${gaps.filter(Boolean).length}`;
+  return h(
+    "div",
+    { class: "terms" },
+    h("p", {}, "terms"),
+    h("svg", { role: "img", "aria-label": label }, bands, gaps),
+  );
+}
+
+/** Joins the seconds without a leader that follow each other. */
+function leaderless(history: Point[]): { from: number; until: number }[] {
+  const times: { from: number; until: number }[] = [];
+  for (const until of history.flatMap((point) => point.leaderless_ms ?? [])) {
+    const last = times.at(-1);
+    if (last && until - last.until < 1500) last.until = until;
+    else times.push({ from: until - 1000, until });
+  }
+  return times;
 }
 
 function axis(now: number, span: number, x: Scale): Child {

@@ -8,6 +8,7 @@ export interface Report {
   elections: Election[];
   is_redacted: boolean;
   history: Point[];
+  removed: string[] | null;
 }
 
 export interface Problem {
@@ -59,6 +60,8 @@ export interface Point {
   at_ms: number;
   reads: number;
   writes: number;
+  failures: number;
+  leaderless_ms: number[];
   request_ms: number | null;
   sync_ms: number | null;
   round_trip_ms: number | null;
@@ -82,9 +85,14 @@ export function merge(old: Report | undefined, report: Report): Report {
   const points = report.history ?? [];
   const until = points[0]?.at_ms ?? report.now_ms + 1;
   const earlier = old?.history.filter(({ at_ms }) => at_ms < until && at_ms > report.now_ms - HOUR_MS) ?? [];
-  const firstTerm = report.elections[0]?.term ?? Number.POSITIVE_INFINITY;
-  const elections = old?.elections.filter(({ term }) => term < firstTerm).slice(-100) ?? [];
-  return { ...report, history: [...earlier, ...points], elections: [...elections, ...report.elections] };
+  // A member that has restarted knows an election only from the time at which it connected.
+  const byTerm = new Map(old?.elections.slice(-100).map((election) => [election.term, election]));
+  for (const election of report.elections) {
+    if (!((byTerm.get(election.term)?.at_ms ?? election.at_ms) < election.at_ms))
+      byTerm.set(election.term, election);
+  }
+  const elections = [...byTerm.values()].sort((one, other) => one.term - other.term);
+  return { ...report, history: [...earlier, ...points], elections };
 }
 
 /** The name of a member, or its ID if it has none or was removed. */
@@ -96,6 +104,11 @@ export function problemsOf(report: Report, member: Member): Problem[] {
   return report.verdict.problems.filter((problem) => problem.member === (member.name || member.id));
 }
 
+/** Whether the cluster has removed the member that reports. Its verdict is then about the past. */
+export function isRemoved(report: Report): boolean {
+  return report.removed?.includes(report.observer) ?? false;
+}
+
 export function isStopped(report: Report, member: Member): boolean {
   return problemsOf(report, member).some(({ cause }) => cause === "down" || cause === "hung");
 }
@@ -103,5 +116,7 @@ export function isStopped(report: Report, member: Member): boolean {
 /** The facts of a member, if they describe the present. */
 export function freshFacts(report: Report, member: Member): Facts | undefined {
   const { facts } = member;
-  return facts && facts.age_ms < FRESH_MS && !isStopped(report, member) ? facts : undefined;
+  if (!facts || facts.age_ms >= FRESH_MS || isStopped(report, member)) return undefined;
+  const hasSuccessor = report.members.some((it) => it.facts?.role === "leader" && it.facts.term > facts.term);
+  return facts.role === "leader" && hasSuccessor ? undefined : facts;
 }

@@ -3,7 +3,7 @@
 import { type Child, h } from "../src/dom.js";
 import { ago, clock, hue, webAddress } from "./format.js";
 import { help, withCode } from "./help.js";
-import { nameOf, type Problem, type Report } from "./report.js";
+import { isRemoved, nameOf, type Problem, type Report } from "./report.js";
 
 const STATES = { healthy: "Healthy", degraded: "Degraded", unavailable: "Unavailable" };
 const SIGNS = {
@@ -14,12 +14,14 @@ const SIGNS = {
 const ELECTIONS_MAX = 6;
 
 export function headline(report: Report | undefined, isSilent: boolean): string {
+  if (report && isRemoved(report)) return "This member was removed";
   if (isSilent) return "This member does not answer";
   return report ? STATES[report.verdict.state] : "Loading";
 }
 
 export function verdict(report: Report | undefined, isSilent: boolean): Child {
-  const state = isSilent ? undefined : report?.verdict.state;
+  const isPast = isSilent || (report !== undefined && isRemoved(report));
+  const state = isPast ? undefined : report?.verdict.state;
   const sign =
     state &&
     h(
@@ -32,7 +34,7 @@ export function verdict(report: Report | undefined, isSilent: boolean): Child {
     "section",
     { class: `verdict is-${state ?? "unknown"}` },
     h("h1", { "aria-live": "polite" }, sign, headline(report, isSilent)),
-    isSilent
+    isPast
       ? silence(report)
       : report && [h("p", {}, report.verdict.summary), report.verdict.problems.map(problem)],
   );
@@ -62,13 +64,15 @@ function silence(report: Report | undefined): Child {
     )
     .filter((link) => link);
   return [
-    h(
-      "p",
-      {},
-      "The dashboard keeps trying. It shows the last report of ",
-      h("bdi", {}, nameOf(report, report.observer)),
-      `, from ${clock(report.now_ms)}. The cluster was ${report.verdict.state} then.`,
-    ),
+    isRemoved(report)
+      ? h("p", {}, "It no longer belongs to the cluster, and cannot tell its state.")
+      : h(
+          "p",
+          {},
+          "The dashboard keeps trying. It shows the last report of ",
+          h("bdi", {}, nameOf(report, report.observer)),
+          `, from ${clock(report.now_ms)}. The cluster was ${report.verdict.state} then.`,
+        ),
     links.length > 0 && h("div", { class: "card" }, h("h2", {}, "Ask another member"), h("ul", {}, links)),
   ];
 }

@@ -68,6 +68,11 @@ export class Cluster {
     if (process?.kill("SIGKILL")) await once(process, "exit");
   }
 
+  /** @param {number} at @param {"SIGSTOP" | "SIGCONT"} signal */
+  signal(at, signal) {
+    this.#processes.get(at)?.kill(signal);
+  }
+
   /**
    * Calls the gateway of the first member until the call succeeds, or its error matches `isDone`.
    * @param {string} path @param {object} request @param {RegExp} [isDone]

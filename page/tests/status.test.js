@@ -107,6 +107,27 @@ describe("the page of a member", { skip }, () => {
     await checkAccessibility();
   });
 
+  test("shows keys in any script, and totals or else lower bounds", async () => {
+    await open(cluster.members[0].client);
+    /** @param {string[]} keys */
+    async function readAtAllMembers(keys) {
+      for (const { client } of cluster.members) {
+        for (const key of keys) {
+          const body = JSON.stringify({ key: Buffer.from(key).toString("base64"), serializable: true });
+          await fetch(`${client}/v3/kv/range`, { method: "POST", body });
+        }
+      }
+    }
+    const requests = `${texts(".tables table:last-child td:nth-child(2)")}`;
+    await readAtAllMembers(["配置中心", "/привет", "a/", "b/", "c/", "d/"]);
+    await browser.until(`${requests}.filter((it) => it === "3").length >= 6`);
+    await browser.until(`${has(".load tbody th", "配置中心")} && ${has(".load tbody th", "/привет")}`);
+
+    // The keys of the later tests stay among the heaviest, because they are read more often.
+    await readAtAllMembers(["e/", "f/", "g/", "h/"]);
+    await browser.until(`${requests}.every((it) => it.startsWith("≥ "))`);
+  });
+
   test("asks nothing while it is hidden", async () => {
     await open(cluster.members[0].client);
     await hide(true);
@@ -207,7 +228,10 @@ describe("the page of a member", { skip }, () => {
       await browser.evaluate("localStorage.length + sessionStorage.length + document.cookie"),
       "0",
     );
+    cluster.signal(0, "SIGSTOP");
     await browser.click(".load > button");
+    await browser.until(`!document.body.textContent.includes("secret")`);
+    cluster.signal(0, "SIGCONT");
     await checkHidden();
   });
 
@@ -215,6 +239,35 @@ describe("the page of a member", { skip }, () => {
     await Promise.all([cluster.kill(1), cluster.kill(2)]);
     const causes = SHOWN.slice(1).map((name) => has(".card h2", `${name} is down`));
     await browser.until([has("h1", "Unavailable"), ...causes].join(" && "));
+  });
+
+  test("plots failed requests, and the time without a leader", async () => {
+    const put = `fetch("v3/kv/put", { method: "POST", body: '{"key":"YQ=="}', headers: window.headers,
+      signal: AbortSignal.timeout(200) }).catch(() => {})`;
+    const value = (/** @type {string} */ name) =>
+      `parseFloat(${texts(".plot p")}.find((it) => it.startsWith("${name}")).slice(${name.length}))`;
+    await browser.until(`${put}.then(() => ${value("failed requests")} > 0 && ${value("writes")} === 0)`);
+    await browser.until(has(".terms .gap title", "no leader for"));
+    await checkAccessibility();
+  });
+
+  test("says that its member was removed, and fits wide names into their discs", async () => {
+    const other = new Cluster();
+    try {
+      await other.create(["上海数据中心节点", "北京数据中心节点", "WWWW"]);
+      await open(other.members[2].client);
+      await leader();
+      const widths = await browser.evaluate(
+        `[...document.querySelectorAll(".ring .name")].map((it) => it.getBBox().width)`,
+      );
+      assert.ok(Math.max(...widths) < 72, String(widths));
+
+      const id = await browser.evaluate(`fetch("status").then((it) => it.json()).then((it) => it.observer)`);
+      await other.call("cluster/member/remove", { ID: String(BigInt(`0x${id}`)) }, /not found/);
+      await browser.until(has("h1", "This member was removed"));
+    } finally {
+      await other.end();
+    }
   });
 });
 
@@ -224,7 +277,7 @@ test("the page keeps the history that a restarted member has lost, and links onl
     const text = readFileSync(new URL(`../../crates/server/page/status/${name}.js`, import.meta.url));
     return import(`data:text/javascript;base64,${text.toString("base64")}`);
   };
-  const { merge, HOUR_MS } = await built("report");
+  const { freshFacts, merge, HOUR_MS } = await built("report");
   const old = { history: [{ at_ms: 10 }, { at_ms: 30 }], elections: [{ term: 1 }, { term: 2 }] };
   const now_ms = HOUR_MS + 20;
   assert.deepEqual(merge(old, { now_ms, history: [{ at_ms: 90 }], elections: [{ term: 2 }, { term: 3 }] }), {
@@ -232,6 +285,12 @@ test("the page keeps the history that a restarted member has lost, and links onl
     history: [{ at_ms: 30 }, { at_ms: 90 }],
     elections: [{ term: 1 }, { term: 2 }, { term: 3 }],
   });
+  const first = { term: 1, at_ms: 5, reason: "the start" };
+  const afterRestart = { now_ms, elections: [{ term: 1, at_ms: 99, reason: "elected before" }] };
+  assert.deepEqual(merge({ history: [], elections: [first] }, afterRestart).elections, [first]);
+  const members = [1, 2].map((term) => ({ facts: { age_ms: 0, role: "leader", term } }));
+  const leaders = members.filter((it) => freshFacts({ members, verdict: { problems: [] } }, it));
+  assert.deepEqual(leaders, [members[1]]);
   const { webAddress } = await built("format");
   const addresses = ["https://a:1", "javascript:alert(1)", "unix:///run/a", "data:text/html,a", ""];
   assert.deepEqual(addresses.filter(webAddress), ["https://a:1"]);

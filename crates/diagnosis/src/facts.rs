@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 /// The number of seconds that rates and durations cover.
 pub const WINDOW_S: usize = 10;
 
+/// The number of clients, and of prefixes, that a member reports. A list of this length may lack further ones, so sums
+/// over it are lower bounds.
+pub const SHARES_MAX: usize = 10;
+
 /// The number of seconds for which failovers and restarts are remembered.
 pub const MEMORY_S: u64 = 300;
 
@@ -173,7 +177,11 @@ pub struct Requests {
     pub reads: f64,
     /// Writes per second.
     pub writes: f64,
-    /// Their mean duration. `None` without requests.
+    /// The part of `reads` that has ended with an error, or was cancelled.
+    pub failed_reads: f64,
+    /// The same for `writes`.
+    pub failed_writes: f64,
+    /// The mean duration of all. `None` without requests.
     pub mean_ms: Option<f64>,
     /// In how many of the seconds a large part of them was slow or refused.
     pub slow_s: u32,

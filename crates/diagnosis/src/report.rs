@@ -62,10 +62,14 @@ pub struct Member {
 pub struct Point {
     /// The end of that time, in milliseconds since 1970.
     pub at_ms: u64,
-    /// Reads per second, of all members.
+    /// Successful reads per second, of all members.
     pub reads: f64,
-    /// Writes per second, of all members.
+    /// Successful writes per second, of all members.
     pub writes: f64,
+    /// Failed reads and writes per second, of all members.
+    pub failures: f64,
+    /// The ends of the seconds at which the observer knew no leader, in milliseconds since 1970.
+    pub leaderless_ms: Vec<u64>,
     /// The mean duration of their requests.
     pub request_ms: Option<f64>,
     /// The sync time of the slowest disk.

@@ -96,6 +96,10 @@ pub struct Metrics {
 pub struct PeerMetrics {
     /// How often the peer could not be reached, or its link broke.
     pub failures: u64,
+    /// Bytes written to the peer.
+    pub bytes_out: u64,
+    /// Bytes read from the peer.
+    pub bytes_in: u64,
     /// Round-trip times of a small request, in microseconds.
     pub round_trip_us: Histogram,
     /// When the peer was last heard from, and why it cannot be reached.
@@ -360,8 +364,13 @@ impl Counters {
 
 impl PeerCounters {
     fn read(&self) -> PeerMetrics {
-        let (round_trip_us, contact) = (self.round_trip_us.read(), self.contact.read());
-        PeerMetrics { failures: self.failures, round_trip_us, contact }
+        PeerMetrics {
+            failures: self.failures,
+            bytes_out: self.contact.bytes_out.load(Relaxed),
+            bytes_in: self.contact.bytes_in.load(Relaxed),
+            round_trip_us: self.round_trip_us.read(),
+            contact: self.contact.read(),
+        }
     }
 }
 

@@ -1,6 +1,8 @@
 //! The writer of Prometheus' text format, version 0.0.4. The library and the server share it.
 
-use crate::metrics::Histogram;
+use crate::metrics::{Histogram, PeerMetrics};
+use driftless_node::raft::NodeId;
+use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
 
 /// A page of metrics that is being written.
@@ -11,6 +13,28 @@ use std::fmt::{Display, Write};
 pub struct MetricsText(String);
 
 impl MetricsText {
+    /// The counters that etcd has for each peer, with its labels.
+    pub fn peer_counters(&mut self, peers: &BTreeMap<NodeId, PeerMetrics>) {
+        let mut write = |name, help, label, value: fn(&PeerMetrics) -> u64| {
+            self.head(name, "counter", help);
+            for (peer, metrics) in peers {
+                self.sample(name, &format!("{label}=\"{:x}\"", peer.0), value(metrics));
+            }
+        };
+        write("etcd_network_peer_sent_bytes_total", "Bytes sent to peers.", "To", |it| {
+            it.bytes_out
+        });
+        write(
+            "etcd_network_peer_received_bytes_total",
+            "Bytes received from peers.",
+            "From",
+            |it| it.bytes_in,
+        );
+        write("etcd_network_peer_sent_failures_total", "Failures to send to peers.", "To", |it| {
+            it.failures
+        });
+    }
+
     /// An empty page with memory for `bytes`.
     pub fn with_capacity(bytes: usize) -> Self {
         Self(String::with_capacity(bytes))

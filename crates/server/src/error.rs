@@ -164,9 +164,10 @@ fn recovery_hint(failure: &NodeFailure) -> &'static str {
             StopReason::UnknownIncarnation { .. } | StopReason::OlderDisk { .. },
         ) => {
             " (if all members were restored, see docs/guides/backup.md#copies-of-all-volumes. If the \
-             others have their current data, and no other process runs as this member, run \
-             `driftless data set-aside`, and start this member with \
-             --replace-lost-disk; the leader needs --readmit-lost-disks; see docs/operators/recovery.md)"
+             others have their current data, and no other process runs as this member, keep the others \
+             running and replace this one: run `driftless member replace`, then `driftless data \
+             set-aside` here, and start it with the options that the first command prints; see \
+             docs/guides/replace-member.md)"
         }
         NodeFailure::Stopped(StopReason::SecondCluster { .. }) => RETURN_TO_CLUSTER,
         NodeFailure::Stopped(StopReason::LeaderLacksCommitted { .. }) => {

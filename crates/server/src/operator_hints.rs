@@ -7,15 +7,15 @@ use driftless::{Report, Role, Status};
 const WAIT_FOR_READMISSION: &str = "this member has a different data directory than before. \
                                       With --replace-lost-disk it waits until the leader \
                                       re-admits it, which requires that the leader runs with \
-                                      --readmit-lost-disks. If it does not, restart another \
-                                      member with that option, and transfer leadership to it: \
-                                      `driftless move-leader NAME`";
+                                      --readmit-lost-disks. If it does not, keep the others \
+                                      running, stop this member, and replace it with `driftless \
+                                      member replace` (docs/guides/replace-member.md)";
 
 /// For the leader to which such a member connects.
 const ENABLE_READMISSION: &str = "a member with a different data directory than before is re-admitted \
                             only by a leader with --readmit-lost-disks, and this one runs without \
-                            it: restart another member with that option, and transfer leadership \
-                            to it: `driftless move-leader NAME`";
+                            it: stop that member, and replace it with `driftless member replace` \
+                            (docs/guides/replace-member.md)";
 
 /// For a member that is outvoted by another cluster. No other member gets a hint that discards data.
 const JOIN_THEIR_CLUSTER: &str = "if that majority was handed back to etcd and migrated again, stop this member, \

@@ -104,7 +104,6 @@ fn metrics(endpoint: &str) {
          etcd_server_proposals_applied_total etcd_server_proposals_failed_total \
          etcd_server_version etcd_cluster_version etcd_server_id \
          etcd_disk_wal_fsync_duration_seconds_bucket etcd_disk_wal_write_bytes_total \
-         etcd_network_peer_sent_bytes_total etcd_network_peer_received_bytes_total \
          driftless_is_witness driftless_raft_term driftless_raft_first_index \
          driftless_raft_last_index driftless_raft_durable_index driftless_snapshot_index \
          driftless_snapshot_under_way driftless_low_space driftless_proposals_total \

@@ -306,7 +306,7 @@ fn an_old_copy_of_a_disk_is_refused() {
 }
 
 /// The leader may not re-admit lost disks automatically: both sides log what to do, and the
-/// remedy works.
+/// re-admission of the manual works.
 #[test]
 fn a_member_with_a_lost_disk_waits_until_a_leader_readmits_it() {
     let mut cluster = Cluster::of_three();
@@ -323,7 +323,7 @@ fn a_member_with_a_lost_disk_waits_until_a_leader_readmits_it() {
     cluster.start(lost, "new", &all, &["--replace-lost-disk"]);
     for name in [lost, leader.as_str()] {
         let text = cluster.process(name).expect("--readmit-lost-disks");
-        assert!(text.contains("driftless move-leader"), "{text}");
+        assert!(text.contains("driftless member replace"), "{text}");
     }
 
     cluster.stop(other);
@@ -335,6 +335,43 @@ fn a_member_with_a_lost_disk_waits_until_a_leader_readmits_it() {
     let lines = &cluster.process(lost).output;
     let hint = lines.iter().filter(|line| line.contains("--readmit-lost-disks"));
     assert_eq!(hint.count(), 1, "{lines:#?}");
+}
+
+#[test]
+fn the_advice_after_a_lost_disk_stops_no_other_member() {
+    let mut cluster = Cluster::of_three();
+    let all = cluster.initial_cluster(3);
+    cluster.exec(&["put", "key", "before"]);
+    let id_of = |cluster: &Cluster, name| {
+        let members = cluster.listed("n1");
+        let member = members.as_array().unwrap().iter().find(|it| it["name"] == name);
+        member.unwrap()["id"].as_str().unwrap().to_owned()
+    };
+    let id = id_of(&cluster, "n2");
+    cluster.kill("n2");
+    std::fs::remove_dir_all(cluster.data_dir("n2")).unwrap();
+    let advice = cluster.refused("n2", "new", &all);
+    assert!(
+        advice.contains("run `driftless member replace`, then `driftless data set-aside`"),
+        "{advice}"
+    );
+
+    let url = cluster.peer_url("n2");
+    let options = cluster.exec(&["member", "replace", "n2", "--old-id", &id, "--peer-urls", &url]);
+    assert!(options.contains("existing"), "{options}");
+    let directory = cluster.data_dir("n2");
+    succeeded(&driftless(["data", "set-aside", &id, "--data-dir", directory.to_str().unwrap()]));
+    cluster.start("n2", "existing", &all, &[]);
+    cluster.wait_for_kinds(&voters(["n1", "n2", "n3"]));
+    assert_eq!(cluster.exec(&["get", "key", "--value-only"]), "before\n");
+
+    // Monitoring templates find the peers by these labels.
+    let peer = id_of(&cluster, "n2");
+    for series in ["sent_bytes_total{To", "received_bytes_total{From"] {
+        let series = format!("etcd_network_peer_{series}=\"{peer}\"}}");
+        let bytes = crate::common::metric(&cluster.endpoint(&cluster.leader()), &series);
+        assert!(bytes > Some(0), "{series}");
+    }
 }
 
 pub(crate) fn copy(from: &Path, to: &Path) {

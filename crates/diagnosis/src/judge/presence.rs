@@ -38,11 +38,6 @@ pub(super) fn is_answered(link: &Link) -> bool {
     [link.heard_ms, link.probed_ms].into_iter().flatten().any(|ms| ms <= PROBED_MS)
 }
 
-/// Whether a member is known to run, but to accept no connections of clients.
-fn is_full(member: &Member) -> bool {
-    member.fresh().is_some_and(|facts| facts.is_at_connection_limit)
-}
-
 impl<'a> Case<'a> {
     pub(super) fn absent(&mut self) {
         // The facts of a member that has just stopped say nothing about the others. So those come
@@ -123,10 +118,17 @@ impl<'a> Case<'a> {
         heard.chain(member.facts.as_ref().map(|facts| facts.age_ms)).min()
     }
 
+    /// Whether a member is known to run, but not to answer clients. etcd answers its peers before its first election.
+    fn keeps_clients_waiting(&self, member: &Member) -> bool {
+        let is_etcd = self.programs.get(&member.id) == Some(&Program::Etcd);
+        member.fresh().is_some_and(|facts| facts.is_at_connection_limit)
+            || is_etcd && member.contact == Contact::Silent && self.has_sides()
+    }
+
     /// How a member fails to answer; `None` if it runs.
     fn absence(&self, member: &Member) -> Option<Contact> {
         let is_observer = member.facts.as_ref().is_some_and(|facts| facts.age_ms == 0);
-        if member.contact == Contact::Silent && !is_full(member) {
+        if member.contact == Contact::Silent && !self.keeps_clients_waiting(member) {
             return Some(Contact::Silent);
         }
         let is_etcd = self.program(member) == Some(Program::Etcd);
@@ -198,7 +200,7 @@ impl<'a> Case<'a> {
         }
         for member in self.members {
             if fails(member.contact)
-                && !is_full(member)
+                && !self.keeps_clients_waiting(member)
                 && self.runs(member)
                 && !self.has(member, &[Cause::CutOff])
             {

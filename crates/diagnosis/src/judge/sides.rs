@@ -86,7 +86,7 @@ impl Case<'_> {
         }
     }
 
-    fn has_sides(&self) -> bool {
+    pub(super) fn has_sides(&self) -> bool {
         self.findings.iter().any(|it| it.cause.is_migration())
     }
 
@@ -94,7 +94,7 @@ impl Case<'_> {
     pub(super) fn division(&self) -> Option<String> {
         let [etcd, ours] = [Program::Etcd, Program::Driftless].map(|it| self.voters_with(it));
         let needed = majority(self.members);
-        self.has_sides().then(|| {
+        (self.has_sides() && etcd.max(ours) < needed).then(|| {
             format!(
                 "A majority needs {needed} voters, but etcd has {etcd} and Driftless has {ours}."
             )

@@ -3,6 +3,7 @@
 
 use parking_lot::Mutex;
 use std::io;
+use std::sync::atomic::AtomicU64;
 use std::time::Instant;
 
 /// The contact with a peer.
@@ -61,13 +62,17 @@ pub(super) fn is_rejection(error: &io::Error) -> bool {
     matches!(error.kind(), InvalidData | UnexpectedEof | ConnectionReset)
 }
 
-/// A [`PeerContact`] that is being updated.
+/// A [`PeerContact`] that is being updated, and the traffic with that peer.
 #[derive(Debug, Default)]
-pub(crate) struct ContactMeter(Mutex<PeerContact>);
+pub(crate) struct ContactMeter {
+    contact: Mutex<PeerContact>,
+    pub(crate) bytes_out: AtomicU64,
+    pub(crate) bytes_in: AtomicU64,
+}
 
 impl ContactMeter {
     pub(super) fn failed(&self, failure: DialFailure, is_rejected: bool) {
-        let mut contact = self.0.lock();
+        let mut contact = self.contact.lock();
         contact.is_rejected = is_rejected;
         contact.is_in_other_cluster &= failure != DialFailure::Refused;
         contact.failure = Some(failure);
@@ -75,22 +80,22 @@ impl ContactMeter {
     }
 
     pub(crate) fn set_in_other_cluster(&self, is_in_other_cluster: bool) {
-        self.0.lock().is_in_other_cluster = is_in_other_cluster;
+        self.contact.lock().is_in_other_cluster = is_in_other_cluster;
     }
 
     pub(crate) fn lost(&self) {
-        self.0.lock().lost_at = Some(Instant::now());
+        self.contact.lock().lost_at = Some(Instant::now());
     }
 
     pub(super) fn heard(&self) {
-        self.0.lock().heard_at = Some(Instant::now());
+        self.contact.lock().heard_at = Some(Instant::now());
     }
 
     pub(crate) fn probed(&self) {
-        self.0.lock().probed_at = Some(Instant::now());
+        self.contact.lock().probed_at = Some(Instant::now());
     }
 
     pub(crate) fn read(&self) -> PeerContact {
-        *self.0.lock()
+        *self.contact.lock()
     }
 }

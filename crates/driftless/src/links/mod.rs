@@ -123,6 +123,8 @@ pub(crate) struct Link {
     changed: Notify,
     queue_bytes_max: usize,
     counters: Arc<Counters>,
+    /// The peer that this member has dialled.
+    receiver: Option<Arc<contact::ContactMeter>>,
 }
 
 #[derive(Default)]
@@ -261,6 +263,9 @@ impl Link {
                 Ok(written) => {
                     add(&self.counters.writes_out, 1);
                     add(&self.counters.bytes_out, written as u64);
+                    if let Some(receiver) = &self.receiver {
+                        add(&receiver.bytes_out, written as u64);
+                    }
                     outbound.advance(written);
                 }
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return true,
@@ -363,6 +368,10 @@ async fn run_link(
         changed: Notify::new(),
         queue_bytes_max: context.limits.queue_bytes_max,
         counters: context.counters.clone(),
+        receiver: match direction {
+            Direction::Accepted(_) => None,
+            Direction::Dialled(peer) => context.counters.known_contact(peer),
+        },
     });
     let (message, first) = match direction {
         Direction::Accepted(first) => (LinkMessage::Accepted(link.clone()), first),
@@ -448,6 +457,7 @@ async fn read_frames(
             sender.received(&frames[0], &context.counters);
         }
         add(&context.counters.bytes_in, bytes as u64);
+        sender.count(bytes);
         // The frames before the invalid one are still valid.
         context.inbox.push_frames(link, &mut frames, bytes);
         if let Some(error) = malformed {

@@ -2,7 +2,7 @@
 
 use super::Direction;
 use super::contact::ContactMeter;
-use crate::metrics::Counters;
+use crate::metrics::{Counters, add};
 use bytes::Bytes;
 use driftless_node::codec::PeerFrame;
 use driftless_node::raft::NodeId;
@@ -44,6 +44,12 @@ impl Sender {
         }
         if let Self::Peer(contact) = self {
             contact.heard();
+        }
+    }
+
+    pub(super) fn count(&self, bytes: usize) {
+        if let Self::Peer(contact) = self {
+            add(&contact.bytes_in, bytes as u64);
         }
     }
 }

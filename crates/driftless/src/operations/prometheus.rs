@@ -109,19 +109,13 @@ pub(crate) fn write_counters(text: &mut MetricsText, it: &Metrics) {
         ("driftless_elections_won_total", "Elections won by this member.", it.elections_won),
         ("driftless_late_heartbeats_total", "Heartbeats that this member sent at least 10 ms late.", it.late_heartbeats),
         ("etcd_disk_wal_write_bytes_total", "Bytes written to the disk.", it.disk_bytes_written),
-        ("etcd_network_peer_sent_bytes_total", "Bytes sent to peers.", it.bytes_out),
-        ("etcd_network_peer_received_bytes_total", "Bytes received from peers.", it.bytes_in),
         ("driftless_peer_links_total", "Connections established with peers.", it.links_opened),
         ("driftless_snapshots_saved_total", "Snapshots written.", it.snapshots_saved),
         ("driftless_snapshots_failed_total", "Snapshots that could not be written.", it.snapshots_failed),
         ("driftless_snapshots_sent_total", "Snapshots sent to peers completely.", it.snapshots_sent),
         ("driftless_snapshots_received_total", "Snapshots received from peers completely.", it.snapshots_received),
     ]);
-    let name = "etcd_network_peer_sent_failures_total";
-    text.head(name, "counter", "Failures to send to peers.");
-    for (peer, metrics) in &it.peers {
-        text.sample(name, &format!("To=\"{:x}\"", peer.0), metrics.failures);
-    }
+    text.peer_counters(&it.peers);
 }
 
 #[rustfmt::skip]

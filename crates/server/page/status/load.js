@@ -2,17 +2,21 @@ import { h } from "../src/dom.js";
 import { count, duration, size } from "./format.js";
 import { freshFacts, problemsOf } from "./report.js";
 const ROWS_MAX = 8;
+const SHARES_MAX = 10;
 export function load(report, login) {
-    const requests = report.members.flatMap((member) => freshFacts(report, member)?.requests ?? []);
-    const clients = sum(requests.flatMap((it) => it.clients));
-    const prefixes = sum(requests.flatMap((it) => it.prefixes));
-    let content = h("div", { class: "tables" }, table("client", clients), table("key prefix", prefixes));
-    if (report.is_redacted) {
+    const requests = report.members.map((member) => freshFacts(report, member)?.requests);
+    const tables = [
+        table("client", requests.map((it) => it?.clients)),
+        table("key prefix", requests.map((it) => it?.prefixes)),
+    ];
+    let content = h("div", { class: "tables" }, tables);
+    const isHidden = report.is_redacted || login.hasLeft;
+    if (isHidden) {
         content = hidden(report, login);
     }
-    else if (clients.length + prefixes.length === 0)
+    else if (!tables.some(Boolean))
         content = h("p", { class: "note" }, "No requests.");
-    const logOut = login.token && !report.is_redacted && h("button", { onclick: () => location.reload() }, "Log out");
+    const logOut = login.token && !isHidden && h("button", { onclick: () => login.logOut() }, "Log out");
     return h("section", { class: "load" }, h("h2", {}, "The load of the last minute"), logOut || undefined, content);
 }
 function hidden(report, login) {
@@ -38,8 +42,9 @@ function sum(shares) {
     }
     return [...sums.values()].sort((one, other) => other.time_us - one.time_us).slice(0, ROWS_MAX);
 }
-function table(kind, shares) {
-    const rows = shares.map(({ name, requests, bytes, time_us }) => h("tr", {}, h("th", { scope: "row" }, h("bdi", {}, name || '""')), [count(requests), size(bytes), duration(time_us / 1000)].map((text) => h("td", {}, text))));
+function table(kind, lists) {
+    const bound = lists.every((list) => list && list.length < SHARES_MAX) ? "" : "≥ ";
+    const rows = sum(lists.flatMap((list) => list ?? [])).map(({ name, requests, bytes, time_us }) => h("tr", {}, h("th", { scope: "row" }, h("bdi", {}, name || '""')), [count(requests), size(bytes), duration(time_us / 1000)].map((text) => h("td", {}, bound + text))));
     const columns = [kind, "requests", "bytes", "time"].map((name) => h("th", { scope: "col" }, name));
     return rows.length > 0 && h("table", {}, h("thead", {}, h("tr", {}, columns)), h("tbody", {}, rows));
 }

@@ -4,10 +4,16 @@ const AUTHENTICATE = "v3/auth/authenticate";
 export class Login {
     render;
     token = "";
+    hasLeft = false;
     #hasGateway;
     #failure = "";
     constructor(render) {
         this.render = render;
+    }
+    logOut() {
+        this.token = "";
+        this.hasLeft = true;
+        this.render();
     }
     async refused(token) {
         if (token && token === this.token) {

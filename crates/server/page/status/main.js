@@ -29,7 +29,11 @@ async function ask() {
     });
     if (!response.ok)
         throw new Error(response.statusText);
-    report = merge(report, parse(await response.text()));
+    const text = await response.text();
+    if (token !== login.token)
+        return;
+    report = merge(report, parse(text));
+    login.hasLeft = false;
     if (report.is_redacted)
         await login.refused(token);
 }

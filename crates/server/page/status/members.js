@@ -82,20 +82,24 @@ function ring(report) {
             isBroken && h("path", { class: "cut", d: `M${x - 5} ${y - 5}l10 10m0 -10l-10 10` }),
         ];
     }));
-    const discs = places.map(({ member, facts, label, x, y }) => h("g", { class: look(facts), transform: `translate(${x} ${y}) scale(${radius / 36})` }, h("circle", { r: 36 }), h("text", { class: label.length > 5 ? "name is-long" : "name", y: -1 }, label), h("text", { y: 15 }, facts ? `term ${facts.term}` : (causes(report, member)[0] ?? "no report"))));
+    const discs = places.map(({ member, facts, label, x, y }) => h("g", { class: look(facts), transform: `translate(${x} ${y}) scale(${radius / 36})` }, h("circle", { r: 36 }), h("text", { class: width([...label]) > 5 ? "name is-long" : "name", y: -1 }, label), h("text", { y: 15 }, facts ? `term ${facts.term}` : (causes(report, member)[0] ?? "no report"))));
     const top = Math.min(0, ...places.map(({ y }) => y)) - 40;
     const bottom = Math.max(0, ...places.map(({ y }) => y)) + 40;
     return h("svg", { class: "ring", viewBox: `-140 ${top} 280 ${bottom - top}`, "aria-hidden": "true" }, links, discs);
 }
+function width(letters) {
+    return (letters.length + letters.filter((letter) => /[MW\u1100-\u2025\u2027-\u{10ffff}]/u.test(letter)).length);
+}
 function shorten(names) {
-    const LENGTH = 8;
+    const WIDTH = 8;
     const all = names.map((name) => [...name]);
     const difference = all[0]?.findIndex((letter, at) => all.some((other) => other[at] !== letter)) ?? 0;
     return all.map((letters) => {
-        if (letters.length <= LENGTH)
+        if (width(letters) <= WIDTH)
             return letters.join("");
-        const from = Math.max(0, Math.min(difference - 3, letters.length - LENGTH + 2));
-        const until = from + LENGTH - 2;
+        const length = width(letters) > letters.length ? WIDTH / 2 : WIDTH - 2;
+        const from = Math.max(0, Math.min(difference - length / 2, letters.length - length));
+        const until = from + length;
         return `${from > 0 ? "…" : ""}${letters.slice(from, until).join("")}${until < letters.length ? "…" : ""}`;
     });
 }

@@ -7,6 +7,7 @@ const rate = (value) => `${amount(value)}/s`;
 const SERIES = [
     { field: "writes", name: "writes", write: rate },
     { field: "reads", name: "reads", write: rate },
+    { field: "failures", name: "failed requests", write: rate },
     { field: "request_ms", name: "mean request time", write: duration },
     { field: "sync_ms", name: "slowest sync time", write: duration },
     { field: "round_trip_ms", name: "longest round trip", write: duration },
@@ -36,7 +37,7 @@ export function plots(report, render) {
         const highest = Math.max(0, ...history.map((point) => point[field] ?? 0));
         const top = roundUp(highest);
         const value = shown?.[field] ?? null;
-        const { line, area } = steps(history, x, (point) => point[field] === null ? null : 100 - (100 * point[field]) / top);
+        const { line, area } = steps(history, x, (point) => typeof point[field] === "number" ? 100 - (100 * point[field]) / top : null);
         const marks = report.elections
             .filter(({ at_ms }) => x(at_ms) > 0)
             .map(({ at_ms, term }) => h("path", { class: `election ${hue(term)}`, d: `M${x(at_ms)} 0v100` }));
@@ -81,7 +82,24 @@ function terms(report, x) {
         return (width > 0 &&
             h("svg", { class: hue(term), x: `${from}%`, width: `${width}%` }, h("rect", { width: "100%", height: "100%", rx: 2 }, h("title", {}, text)), label && h("text", { class: width < 3 * label.length + 3 && "is-tight", x: 6, y: 14 }, label)));
     });
-    return h("div", { class: "terms" }, h("p", {}, "terms"), h("svg", { "aria-hidden": "true" }, bands));
+    const gaps = leaderless(report.history).map(({ from, until }) => {
+        const width = x(until) - x(from);
+        return (width > 0 &&
+            h("svg", { class: "gap", x: `${x(from)}%`, width: `${width}%` }, h("rect", { width: "100%", height: "100%" }, h("title", {}, `no leader for ${duration(until - from)}`)), width > 11 && h("text", { class: width < 30 && "is-tight", x: 6, y: 14 }, "no leader")));
+    });
+    const label = `terms; times without a leader: ${gaps.filter(Boolean).length}`;
+    return h("div", { class: "terms" }, h("p", {}, "terms"), h("svg", { role: "img", "aria-label": label }, bands, gaps));
+}
+function leaderless(history) {
+    const times = [];
+    for (const until of history.flatMap((point) => point.leaderless_ms ?? [])) {
+        const last = times.at(-1);
+        if (last && until - last.until < 1500)
+            last.until = until;
+        else
+            times.push({ from: until - 1000, until });
+    }
+    return times;
 }
 function axis(now, span, x) {
     const step = { 5: 1, 15: 3, 30: 5 }[span / MINUTE_MS] ?? 10;

@@ -1,7 +1,7 @@
 import { h } from "../src/dom.js";
 import { ago, clock, hue, webAddress } from "./format.js";
 import { help, withCode } from "./help.js";
-import { nameOf } from "./report.js";
+import { isRemoved, nameOf } from "./report.js";
 const STATES = { healthy: "Healthy", degraded: "Degraded", unavailable: "Unavailable" };
 const SIGNS = {
     healthy: "M7 12.5l3.5 3.5 6.5-7.5",
@@ -10,15 +10,18 @@ const SIGNS = {
 };
 const ELECTIONS_MAX = 6;
 export function headline(report, isSilent) {
+    if (report && isRemoved(report))
+        return "This member was removed";
     if (isSilent)
         return "This member does not answer";
     return report ? STATES[report.verdict.state] : "Loading";
 }
 export function verdict(report, isSilent) {
-    const state = isSilent ? undefined : report?.verdict.state;
+    const isPast = isSilent || (report !== undefined && isRemoved(report));
+    const state = isPast ? undefined : report?.verdict.state;
     const sign = state &&
         h("svg", { viewBox: "0 0 24 24", "aria-hidden": "true" }, h("circle", { cx: 12, cy: 12, r: 12 }), h("path", { d: SIGNS[state] }));
-    return h("section", { class: `verdict is-${state ?? "unknown"}` }, h("h1", { "aria-live": "polite" }, sign, headline(report, isSilent)), isSilent
+    return h("section", { class: `verdict is-${state ?? "unknown"}` }, h("h1", { "aria-live": "polite" }, sign, headline(report, isSilent)), isPast
         ? silence(report)
         : report && [h("p", {}, report.verdict.summary), report.verdict.problems.map(problem)]);
 }
@@ -35,7 +38,9 @@ function silence(report) {
         .map((url) => url && h("li", {}, h("bdi", {}, nameOf(report, id)), " ", h("a", { href: url.origin }, url.host))))
         .filter((link) => link);
     return [
-        h("p", {}, "The dashboard keeps trying. It shows the last report of ", h("bdi", {}, nameOf(report, report.observer)), `, from ${clock(report.now_ms)}. The cluster was ${report.verdict.state} then.`),
+        isRemoved(report)
+            ? h("p", {}, "It no longer belongs to the cluster, and cannot tell its state.")
+            : h("p", {}, "The dashboard keeps trying. It shows the last report of ", h("bdi", {}, nameOf(report, report.observer)), `, from ${clock(report.now_ms)}. The cluster was ${report.verdict.state} then.`),
         links.length > 0 && h("div", { class: "card" }, h("h2", {}, "Ask another member"), h("ul", {}, links)),
     ];
 }

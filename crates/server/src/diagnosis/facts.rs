@@ -8,14 +8,11 @@ use driftless::internal::{DialFailure, PeerContact};
 use driftless::{NodeId, PeerMetrics, Role};
 use driftless_api::escape::readable;
 use driftless_diagnosis::{
-    Certificate, Contact, Disk, Facts, Link, Log, Requests, Share, Store, not_compared,
+    Certificate, Contact, Disk, Facts, Link, Log, Requests, SHARES_MAX, Share, Store, not_compared,
 };
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
-
-/// The number of clients, and of prefixes, in the facts.
-const SHARES: usize = 5;
 
 impl<B: Backend> Diagnosis<B> {
     pub(super) fn sample(&self, core_wait: Duration) -> Sample {
@@ -44,7 +41,7 @@ impl<B: Backend> Diagnosis<B> {
         let backend = self.member.backend();
         let (status, node) = (backend.status(), backend.metrics());
         let supported = backend.versions().supported;
-        let heaviest = self.member.metrics().load.heaviest(SHARES);
+        let heaviest = self.member.metrics().load.heaviest(SHARES_MAX);
         let store = self.store();
         let round_trips = self.others.lock().round_trips(status.leader);
         let followers = backend.followers().unwrap_or_default();

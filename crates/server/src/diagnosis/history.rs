@@ -9,17 +9,27 @@ const POINTS_MAX: usize = 3600 / WINDOW_S;
 const AGE_MAX_MS: u64 = 5_000;
 
 #[derive(Default)]
-pub(super) struct History(VecDeque<Point>);
+pub(super) struct History {
+    points: VecDeque<Point>,
+    /// For the next point.
+    leaderless_ms: Vec<u64>,
+}
 
 impl History {
+    pub(super) fn add_second_without_leader(&mut self, at_ms: u64) {
+        self.leaderless_ms.push(at_ms);
+    }
+
     pub(super) fn add<'a>(&mut self, at_ms: u64, all: impl Iterator<Item = &'a Facts>) {
-        let mut point = Point { at_ms, ..Point::default() };
+        let leaderless_ms = std::mem::take(&mut self.leaderless_ms);
+        let mut point = Point { at_ms, leaderless_ms, ..Point::default() };
         let (mut measured, mut time_ms) = (0.0, 0.0);
         let longer = |a: Option<f64>, b: Option<f64>| a.into_iter().chain(b).reduce(f64::max);
         for facts in all.filter(|facts| facts.age_ms <= AGE_MAX_MS) {
             let requests = &facts.requests;
-            point.reads += requests.reads;
-            point.writes += requests.writes;
+            point.reads += (requests.reads - requests.failed_reads).max(0.0);
+            point.writes += (requests.writes - requests.failed_writes).max(0.0);
+            point.failures += requests.failed_reads + requests.failed_writes;
             if let Some(mean_ms) = requests.mean_ms {
                 measured += requests.reads + requests.writes;
                 time_ms += (requests.reads + requests.writes) * mean_ms;
@@ -28,14 +38,14 @@ impl History {
             point.round_trip_ms = longer(point.round_trip_ms, facts.round_trip_ms);
         }
         point.request_ms = (measured > 0.0).then(|| time_ms / measured);
-        if self.0.len() == POINTS_MAX {
-            self.0.pop_front();
+        if self.points.len() == POINTS_MAX {
+            self.points.pop_front();
         }
-        self.0.push_back(point);
+        self.points.push_back(point);
     }
 
     pub(super) fn after(&self, at_ms: u64) -> Vec<Point> {
-        self.0.iter().filter(|point| point.at_ms > at_ms).cloned().collect()
+        self.points.iter().filter(|point| point.at_ms > at_ms).cloned().collect()
     }
 }
 

@@ -89,6 +89,9 @@ impl<B: Backend> Diagnosis<B> {
             self.window.lock().add(sample);
             let late_revision = self.window.lock().late_revision();
             self.member.metrics().late_revision.store(late_revision, Relaxed);
+            if second > 0 && self.member.backend().status().leader.is_none() {
+                self.history.lock().add_second_without_leader(now_ms());
+            }
             if second > 0 && second % WINDOW_S == 0 {
                 let all = self.all_facts();
                 self.history.lock().add(now_ms(), all.values());
@@ -150,19 +153,21 @@ impl<B: Backend> Diagnosis<B> {
     }
 }
 
-/// One election for each term. The winner knows the reason best.
+/// One election for each term. The winner knows the reason best. Of the others, a member that has restarted since
+/// knows only when it connected.
 fn elections(members: &[Member]) -> Vec<Election> {
     let mut by_term = BTreeMap::new();
     for member in members {
         for election in member.facts.iter().flat_map(|facts| &facts.elections) {
-            let known = by_term.entry(election.term).or_insert(election);
-            if election.leader == member.id {
-                *known = election;
+            let doubt = (election.leader != member.id, election.at_ms);
+            let known = by_term.entry(election.term).or_insert((doubt, election));
+            if doubt < known.0 {
+                *known = (doubt, election);
             }
         }
     }
     let older = by_term.len().saturating_sub(ELECTIONS_MAX);
-    by_term.into_values().skip(older).cloned().collect()
+    by_term.into_values().skip(older).map(|(_, election)| election.clone()).collect()
 }
 
 fn now_ms() -> u64 {

@@ -140,6 +140,8 @@ impl Window {
         Requests {
             reads: rate(Service::Reads),
             writes: rate(Service::Writes),
+            failed_reads: (last.calls.failed_reads - first.calls.failed_reads) as f64 / seconds,
+            failed_writes: (last.calls.failed_writes - first.calls.failed_writes) as f64 / seconds,
             mean_ms: mean_ms((calls, last.calls.time_us - first.calls.time_us)),
             slow_s: self.seconds(|before, after| {
                 let slow = after.calls.slow - before.calls.slow;

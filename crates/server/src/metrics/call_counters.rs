@@ -50,6 +50,8 @@ pub(crate) struct CallTotals {
     pub(crate) count: u64,
     pub(crate) time_us: u64,
     pub(crate) slow: u64,
+    pub(crate) failed_reads: u64,
+    pub(crate) failed_writes: u64,
 }
 
 impl CallCounters {
@@ -59,6 +61,12 @@ impl CallCounters {
         let last_fast = LATENCY_BOUNDS_US.partition_point(|bound| *bound < threshold_us);
         let mut totals = CallTotals::default();
         for method in [Range, Put, DeleteRange, Txn, LeaseGrant, LeaseRevoke] {
+            let errors = Code::all().into_iter().filter(|code| *code != Code::Ok);
+            let failed =
+                if method == Range { &mut totals.failed_reads } else { &mut totals.failed_writes };
+            *failed += errors
+                .map(|code| self.sum_of(method, |it| &it.handled[code as usize]))
+                .sum::<u64>();
             totals.time_us += self.sum_of(method, |it| &it.latency_sum_us);
             for bucket in 0..=LATENCY_BOUNDS_US.len() {
                 let count = self.sum_of(method, |it| &it.latency[bucket]);

@@ -24,6 +24,9 @@ const PAUSE_SECONDS_PER_GB: u64 = 13;
 const EMPTY_PASSWORDS: &str =
     "a user with an empty password can no longer log in: give each such user a password";
 
+const FORWARDED_CERTIFICATES: &str = "until a majority is migrated, a client of this member sees the certificate of another one: unless \
+     all certificates have the name that the client uses, give it the other endpoints too";
+
 /// The results of the checks.
 #[derive(Default)]
 pub(crate) struct Findings {
@@ -117,6 +120,9 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
             if url.is_tls() { "with" } else { "without" }
         )
     }));
+    if files.members.len() > 1 && config.listen_client_urls.iter().any(Endpoint::is_tls) {
+        findings.notes.push(FORWARDED_CERTIFICATES.to_owned());
+    }
     if let Some(tls) = tls.flatten() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let Some(runtime) = findings.check(runtime.map_err(ServeError::System)) else {

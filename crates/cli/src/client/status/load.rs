@@ -2,6 +2,7 @@
 
 use crate::output::{Table, human_bytes, readable};
 use driftless_api as pb;
+use driftless_diagnosis::SHARES_MAX;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
@@ -10,22 +11,30 @@ const ROWS: usize = 5;
 
 /// The sum of the loads of all members, the heaviest first.
 pub(super) struct Load {
-    clients: Vec<pb::LoadRow>,
-    prefixes: Vec<pb::LoadRow>,
+    clients: Sums,
+    prefixes: Sums,
+}
+
+struct Sums {
+    rows: Vec<pb::LoadRow>,
+    /// Whether a member may have left out names.
+    are_lower_bounds: bool,
 }
 
 impl Load {
     pub(super) fn of<'a>(members: impl Iterator<Item = &'a pb::LoadResponse> + Clone) -> Self {
         Self {
-            clients: sum(members.clone().flat_map(|member| &member.clients)),
-            prefixes: sum(members.flat_map(|member| &member.prefixes)),
+            clients: sum(members.clone().map(|member| &member.clients)),
+            prefixes: sum(members.map(|member| &member.prefixes)),
         }
     }
 
     /// Empty if there were no requests.
     pub(super) fn text(&self) -> String {
         let mut text = String::new();
-        for (heading, rows) in [("CLIENT", &self.clients), ("KEYS", &self.prefixes)] {
+        for (heading, Sums { rows, are_lower_bounds }) in
+            [("CLIENT", &self.clients), ("KEYS", &self.prefixes)]
+        {
             if rows.is_empty() {
                 continue;
             }
@@ -40,16 +49,21 @@ impl Load {
             }
             text.push('\n');
             text.push_str(&table.render(""));
+            if *are_lower_bounds {
+                text.push_str(
+                    "These are lower bounds, because each member counts only its heaviest.\n",
+                );
+            }
         }
         text
     }
 
     pub(super) fn clients_json(&self) -> Value {
-        self.clients.iter().map(row_json).collect()
+        self.clients.rows.iter().map(row_json).collect()
     }
 
     pub(super) fn prefixes_json(&self) -> Value {
-        self.prefixes.iter().map(row_json).collect()
+        self.prefixes.rows.iter().map(row_json).collect()
     }
 }
 
@@ -62,9 +76,10 @@ fn row_json(row: &pb::LoadRow) -> Value {
     })
 }
 
-fn sum<'a>(rows: impl Iterator<Item = &'a pb::LoadRow>) -> Vec<pb::LoadRow> {
+fn sum<'a>(lists: impl Iterator<Item = &'a Vec<pb::LoadRow>> + Clone) -> Sums {
+    let are_lower_bounds = lists.clone().any(|rows| rows.len() >= SHARES_MAX);
     let mut sums: BTreeMap<&[u8], pb::LoadRow> = BTreeMap::new();
-    for row in rows {
+    for row in lists.flatten() {
         let empty = || pb::LoadRow { name: row.name.clone(), ..pb::LoadRow::default() };
         let sum = sums.entry(&row.name).or_insert_with(empty);
         sum.requests += row.requests;
@@ -75,7 +90,7 @@ fn sum<'a>(rows: impl Iterator<Item = &'a pb::LoadRow>) -> Vec<pb::LoadRow> {
     // As the members choose them: a request counts like a KiB.
     sums.sort_by_key(|row| std::cmp::Reverse(row.requests + (row.bytes >> 10)));
     sums.truncate(ROWS);
-    sums
+    Sums { rows: sums, are_lower_bounds }
 }
 
 #[cfg(test)]
@@ -101,5 +116,7 @@ mod tests {
                         10.0.0.7  9         100 B    0.5 s\n";
         assert_eq!(load.text(), expected);
         assert_eq!(Load::of([].iter()).text(), "");
+        let crowded = [member(vec![row("10.0.0.7", 1, 1); SHARES_MAX])];
+        assert!(Load::of(crowded.iter()).text().contains("lower bounds"));
     }
 }

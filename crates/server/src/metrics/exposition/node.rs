@@ -90,12 +90,6 @@ pub(super) fn node(text: &mut MetricsText, backend: &impl Backend, member: &Memb
         "Bytes written to the log.",
         node.disk_bytes_written,
     );
-    text.counter("etcd_network_peer_sent_bytes_total", "Bytes sent to peers.", node.bytes_out);
-    text.counter(
-        "etcd_network_peer_received_bytes_total",
-        "Bytes received from peers.",
-        node.bytes_in,
-    );
     peers(text, &node.peers);
 
     text.gauge(
@@ -190,11 +184,7 @@ pub(super) fn node(text: &mut MetricsText, backend: &impl Backend, member: &Memb
 /// etcd's metrics for each peer: failures and round-trip times.
 fn peers(text: &mut MetricsText, peers: &BTreeMap<NodeId, PeerMetrics>) {
     let label = |peer: &NodeId| format!("To=\"{:x}\"", peer.0);
-    let name = "etcd_network_peer_sent_failures_total";
-    text.head(name, "counter", "Failures to send to peers.");
-    for (peer, metrics) in peers {
-        text.sample(name, &label(peer), metrics.failures);
-    }
+    text.peer_counters(peers);
     let name = "etcd_network_peer_round_trip_time_seconds";
     text.head(name, "histogram", "Round-Trip-Time histogram between peers");
     for (peer, metrics) in peers {

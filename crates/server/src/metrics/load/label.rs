@@ -15,19 +15,24 @@ pub(crate) struct Label {
 
 impl Label {
     pub(crate) fn new(name: &[u8]) -> Self {
-        let length = name.len().min(BYTES_MAX);
+        // A character is not cut, so that text stays readable. It has at most three bytes after its first.
+        let cut = name.len().min(BYTES_MAX);
+        let is_boundary = |at: &usize| name.get(*at).is_none_or(|byte| begins_character(*byte));
+        let length = (cut.saturating_sub(3)..=cut).rfind(is_boundary).unwrap_or(cut);
         let mut bytes = [0; BYTES_MAX];
         bytes[..length].copy_from_slice(&name[..length]);
         Self { bytes, length: length as u8 }
     }
 
     /// The prefix to which a key belongs: up to its second slash, not counting one at the beginning. Of a
-    /// key without a slash, the first eight bytes.
+    /// key without a slash, the first eight characters.
     pub(crate) fn of_key(key: &[u8]) -> Self {
-        const PLAIN_BYTES: usize = 8;
+        const PLAIN_CHARACTERS: usize = 8;
         let slashes = (1..key.len().min(BYTES_MAX)).filter(|at| key[*at] == b'/').take(2);
-        let length = slashes.last().map_or(PLAIN_BYTES, |slash| slash + 1);
-        Self::new(&key[..length.min(key.len())])
+        let mut characters = (0..key.len().min(BYTES_MAX)).filter(|at| begins_character(key[*at]));
+        let end =
+            slashes.last().map(|slash| slash + 1).or_else(|| characters.nth(PLAIN_CHARACTERS));
+        Self::new(&key[..end.unwrap_or(key.len())])
     }
 
     pub(crate) fn as_bytes(&self) -> &[u8] {
@@ -43,6 +48,11 @@ impl Label {
         });
         hash | 1
     }
+}
+
+/// Whether a byte is no continuation in UTF-8.
+fn begins_character(byte: u8) -> bool {
+    byte & 0xc0 != 0x80
 }
 
 impl Hash for Label {
@@ -74,8 +84,16 @@ mod tests {
             ("name", "name"),
             ("key-000017", "key-0000"),
             (&long, "xxxxxxxx"),
+            ("配置中心", "配置中心"),
+            ("/привет-всем", "/привет-"),
         ] {
             assert_eq!(Label::of_key(key.as_bytes()).as_bytes(), prefix.as_bytes(), "{key}");
+        }
+        for length in 30..50 {
+            let name = format!("{}🦀é配", "x".repeat(length));
+            let label = Label::new(name.as_bytes());
+            assert!(name.starts_with(str::from_utf8(label.as_bytes()).unwrap()));
+            assert!(label.as_bytes().len() >= name.len().min(BYTES_MAX - 3));
         }
         assert_ne!(Label::new(b"a").fingerprint(), Label::new(b"a\0").fingerprint());
     }

@@ -76,7 +76,12 @@ impl Sketch {
             for (entry, weight) in self.entries.iter_mut().zip(&mut self.weights) {
                 entry.slots[(self.slot % SLOTS as u64) as usize] = Load::default();
                 entry.inherited -= entry.inherited.div_ceil(SLOTS as u64);
-                *weight = entry.inherited + entry.sum().weight();
+                // An idle name is the first to be replaced, so a few names are counted exactly.
+                let load = entry.sum();
+                if load == Load::default() {
+                    entry.inherited = 0;
+                }
+                *weight = entry.inherited + load.weight();
             }
         }
     }

@@ -35,9 +35,6 @@ const RECLAIM_WRITES_MAX: u64 = 25;
 /// How much of the writes since its beginning a slow range may keep from being compacted.
 const PINNED_BYTES_MAX: usize = 256 << 20;
 
-/// The maximum number of clients, and of prefixes, in a [`pb::LoadResponse`].
-const LOAD_ROWS: usize = 10;
-
 /// How many answers of `HashKV` are kept.
 const HASHES_MAX: usize = 100;
 
@@ -226,7 +223,7 @@ impl<B: Backend> Maintenance<B> {
 
     /// The heaviest clients and key prefixes of this member in the last minute.
     pub(crate) fn heaviest_load(&self) -> pb::LoadResponse {
-        let heaviest = self.member.metrics().load.heaviest(LOAD_ROWS);
+        let heaviest = self.member.metrics().load.heaviest(driftless_diagnosis::SHARES_MAX);
         let rows = |loads: Vec<(Label, Load)>| {
             let row = |(label, load): (Label, Load)| pb::LoadRow {
                 name: Bytes::copy_from_slice(label.as_bytes()),
