@@ -132,7 +132,7 @@ function terms(report: Report, x: Scale): Child {
       )
     );
   });
-  const gaps = leaderless(report.history).map(({ from, until }) => {
+  const gaps = leaderless(report).map(({ from, until }) => {
     const width = x(until) - x(from);
     return (
       width > 0 &&
@@ -158,12 +158,18 @@ function terms(report: Report, x: Scale): Child {
 }
 
 /** Joins the seconds without a leader that follow each other. */
-function leaderless(history: Point[]): { from: number; until: number }[] {
+function leaderless({ history, members, observer, now_ms }: Report): { from: number; until: number }[] {
   const times: { from: number; until: number }[] = [];
   for (const until of history.flatMap((point) => point.leaderless_ms ?? [])) {
     const last = times.at(-1);
     if (last && until - last.until < 1500) last.until = until;
     else times.push({ from: until - 1000, until });
+  }
+  // The history lacks the last seconds.
+  if (members.find(({ id }) => id === observer)?.facts?.leader === null) {
+    const last = times.at(-1);
+    if (last && history.at(-1)!.at_ms - last.until < 1500) last.until = now_ms;
+    else times.push({ from: now_ms - 1000, until: now_ms });
   }
   return times;
 }

@@ -34,6 +34,7 @@ export interface Facts {
   age_ms: number;
   is_starting: boolean;
   role: string;
+  leader: string | null;
   term: number;
   log: { last_index: number; last_term: number; durable: number; committed: number; applied: number };
   links: { to: string; contact: string }[];

@@ -248,6 +248,9 @@ describe("the page of a member", { skip }, () => {
       `parseFloat(${texts(".plot p")}.find((it) => it.startsWith("${name}")).slice(${name.length}))`;
     await browser.until(`${put}.then(() => ${value("failed requests")} > 0 && ${value("writes")} === 0)`);
     await browser.until(has(".terms .gap title", "no leader for"));
+    const right = (/** @type {string} */ selector) =>
+      `[...document.querySelectorAll("${selector}")].at(-1).getBoundingClientRect().right`;
+    await browser.until(`${right(".terms .gap rect")} > ${right(".terms > svg")} - 1`);
     await checkAccessibility();
   });
 

@@ -5,7 +5,7 @@ use super::Rule;
 #[rustfmt::skip]
 pub(crate) const RULES: &[Rule] = &[
     Rule { id: "ST.1", part: "State", text: "Term, vote and log are on stable storage before a member answers an RPC.", file: "crates/raft/src/outbox.rs", line: 156, code: "match self.pending.back_mut() {" },
-    Rule { id: "ST.2", part: "State", text: "After an election, the leader sets next_index of each follower to one past its own last entry, and match_index to 0.", file: "crates/raft/src/progress.rs", line: 140, code: "next_index: last_index.next()," },
+    Rule { id: "ST.2", part: "State", text: "After an election, the leader sets next_index of each follower to one past its own last entry, and match_index to 0.", file: "crates/raft/src/progress.rs", line: 142, code: "next_index: last_index.next()," },
     Rule { id: "SA.1", part: "Rules for all servers", text: "While commit_index is greater than last_applied, apply the entries in between.", file: "crates/raft/src/commit.rs", line: 63, code: "if through > self.last_applied {" },
     Rule { id: "SA.2", part: "Rules for all servers", text: "A request or response with a later term makes every receiver a follower in that term.", file: "crates/raft/src/rpc/mod.rs", line: 66, code: "if let Some(term) = term_claimed(message) && term > server.hard_state.current_term {" },
     Rule { id: "SF.1", part: "Rules for followers", text: "Answer the RPCs of candidates and leaders.", file: "crates/raft/src/rpc/mod.rs", line: 85, code: "match (&mut self.role, message) {" },
@@ -21,7 +21,7 @@ pub(crate) const RULES: &[Rule] = &[
     Rule { id: "SL.2", part: "Rules for leaders", text: "Repeat empty appends while idle, to prevent election timeouts.", file: "crates/raft/src/roles/leader.rs", line: 185, code: "let round = self.open_round();" },
     Rule { id: "SL.3", part: "Rules for leaders", text: "Append a client's command to the log, and answer after it is applied.", file: "crates/raft/src/roles/leader.rs", line: 215, code: "let first = server.append_own(count, Source::Proposal);" },
     Rule { id: "SL.4", part: "Rules for leaders", text: "Send a follower the entries from next_index on, if the log reaches that far.", file: "crates/raft/src/roles/replicate.rs", line: 182, code: "let lacks_entries = last >= progress.next_index;" },
-    Rule { id: "SL.5", part: "Rules for leaders", text: "After a successful append, update the follower's next_index and match_index.", file: "crates/raft/src/progress.rs", line: 192, code: "self.match_index = self.match_index.max(last);" },
+    Rule { id: "SL.5", part: "Rules for leaders", text: "After a successful append, update the follower's next_index and match_index.", file: "crates/raft/src/progress.rs", line: 195, code: "self.match_index = self.match_index.max(last);" },
     Rule { id: "SL.6", part: "Rules for leaders", text: "After an append that failed because of an inconsistent log, decrease next_index and retry.", file: "crates/raft/src/roles/replicate.rs", line: 84, code: "let below = hint.index.min(prev_log.index.previous());" },
     Rule { id: "SL.7", part: "Rules for leaders", text: "An index above commit_index that a majority has matched, and whose entry is of the current term, is committed.", file: "crates/raft/src/commit.rs", line: 27, code: "let is_current_term = server.log_terms.term_at(held) == Some(server.hard_state.current_term);" },
     Rule { id: "AE.1", part: "AppendEntries RPC", text: "Refuse if the sender's term is older.", file: "crates/raft/src/rpc/append_entries.rs", line: 48, code: "if term < current_term {" },

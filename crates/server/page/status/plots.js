@@ -82,7 +82,7 @@ function terms(report, x) {
         return (width > 0 &&
             h("svg", { class: hue(term), x: `${from}%`, width: `${width}%` }, h("rect", { width: "100%", height: "100%", rx: 2 }, h("title", {}, text)), label && h("text", { class: width < 3 * label.length + 3 && "is-tight", x: 6, y: 14 }, label)));
     });
-    const gaps = leaderless(report.history).map(({ from, until }) => {
+    const gaps = leaderless(report).map(({ from, until }) => {
         const width = x(until) - x(from);
         return (width > 0 &&
             h("svg", { class: "gap", x: `${x(from)}%`, width: `${width}%` }, h("rect", { width: "100%", height: "100%" }, h("title", {}, `no leader for ${duration(until - from)}`)), width > 11 && h("text", { class: width < 30 && "is-tight", x: 6, y: 14 }, "no leader")));
@@ -90,7 +90,7 @@ function terms(report, x) {
     const label = `terms; times without a leader: ${gaps.filter(Boolean).length}`;
     return h("div", { class: "terms" }, h("p", {}, "terms"), h("svg", { role: "img", "aria-label": label }, bands, gaps));
 }
-function leaderless(history) {
+function leaderless({ history, members, observer, now_ms }) {
     const times = [];
     for (const until of history.flatMap((point) => point.leaderless_ms ?? [])) {
         const last = times.at(-1);
@@ -98,6 +98,13 @@ function leaderless(history) {
             last.until = until;
         else
             times.push({ from: until - 1000, until });
+    }
+    if (members.find(({ id }) => id === observer)?.facts?.leader === null) {
+        const last = times.at(-1);
+        if (last && history.at(-1).at_ms - last.until < 1500)
+            last.until = now_ms;
+        else
+            times.push({ from: now_ms - 1000, until: now_ms });
     }
     return times;
 }
