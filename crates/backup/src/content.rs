@@ -82,4 +82,11 @@ impl Backup {
     pub fn is_authentication_enabled(&self) -> bool {
         self.store.reader().auth().is_enabled()
     }
+
+    /// The users that may write keys which they may not read.
+    pub fn users_with_write_only_keys(&self) -> Vec<String> {
+        let auth = self.store.reader().auth();
+        let users = auth.users().filter(|(_, user)| auth.has_write_only_keys(user));
+        users.map(|(name, _)| name.to_owned()).collect()
+    }
 }

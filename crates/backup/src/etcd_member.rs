@@ -173,6 +173,13 @@ impl EtcdMember {
         let refused = |why: String| Err(BackupError::Unsupported(why));
         // Without the term, the most up-to-date log cannot be told from the others.
         if self.meta.term == 0 {
+            // etcd has the version 3.0.0 until its members have agreed on one.
+            if self.cluster_version().is_none_or(|version| version == "3.0.0") {
+                return refused(
+                    "etcd has not stored its version yet: let it run for some seconds with a leader"
+                        .into(),
+                );
+            }
             return refused(
                 "etcd 3.4 or older has written it: upgrade all members to etcd 3.5 first".into(),
             );

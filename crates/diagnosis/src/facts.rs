@@ -131,10 +131,37 @@ pub struct Link {
     pub probed_ms: Option<u64>,
     /// How long connecting has been failing.
     pub failing_ms: u64,
+    /// How long it has been connected.
+    pub connected_ms: Option<u64>,
+    /// Why new connections are refused. An earlier one may still be open.
+    pub refused: Option<Refused>,
     /// On the leader: the last entry that the other member has stored.
     pub stored: Option<u64>,
     /// How often it has started again in the last [`MEMORY_S`] seconds.
     pub restarts: u32,
+}
+
+/// Why the connections between a member and its peer are refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Refused {
+    /// The TLS handshake fails.
+    Tls,
+    /// The peer has another data directory than before.
+    PeerHasNewDisk,
+    /// The peer has an older copy of its data directory.
+    PeerHasOlderDisk,
+    /// The peer knows this member with another data directory.
+    OwnDiskIsNew,
+    /// The peer knows a later state of this member's data directory.
+    OwnDiskIsOlder,
+    /// The peer does not count this member among its members.
+    NoMember,
+    /// Another member answers at the address of the peer.
+    WrongAddress,
+    /// A reason that a later version knows.
+    #[serde(other)]
+    Other,
 }
 
 /// The result of connecting to a member.

@@ -56,6 +56,10 @@ pub enum Cause {
     Hung,
     /// A member runs, but connections to or from it fail.
     CutOff,
+    /// A member runs, but the others refuse it.
+    Refused,
+    /// A member has lost its disk, and the others have not re-admitted it.
+    Readmission,
     /// There is no leader, and no other problem explains it.
     NoLeader,
     /// An alarm that a client has raised refuses writes.
@@ -70,6 +74,8 @@ pub enum Cause {
     SlowDisk,
     /// A member waits for a core.
     LittleCpu,
+    /// A member has just started, and does not take part yet.
+    Restarting,
     /// A member lacks entries that were committed seconds ago.
     Behind,
     /// The round trip to a member is long.
@@ -84,7 +90,7 @@ pub enum Cause {
     OtherCluster,
     /// History fills the store, and nobody compacts it.
     NeverCompacted,
-    /// A certificate expires soon, or has expired.
+    /// A certificate expires soon, has expired, or is refused by a member.
     Certificate,
     /// The members run different versions.
     MixedVersions,
@@ -123,6 +129,9 @@ impl Cause {
             Self::Down => "down",
             Self::Hung => "hung",
             Self::CutOff => "cut-off",
+            Self::Refused => "refused",
+            Self::Readmission => "readmission",
+            Self::Restarting => "restarting",
             Self::NoLeader => "no-leader",
             Self::FullDisk => "full-disk",
             Self::Quota => "quota",

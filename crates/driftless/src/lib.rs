@@ -207,7 +207,7 @@ pub mod internal {
     pub use crate::admin::protocol::{AdminError, Request};
     pub use crate::consensus::wait_history::{WaitHistory, WaitTimes};
     pub use crate::host::recover_hosts;
-    pub use crate::links::contact::{DialFailure, PeerContact};
+    pub use crate::links::contact::{DialFailure, LinkRefusal, PeerContact};
     pub use crate::metrics_text::MetricsText;
     pub use crate::net::failure_log::FailureLog;
     pub use crate::net::listen::Binder;

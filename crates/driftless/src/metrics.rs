@@ -1,6 +1,6 @@
 //! Metrics: updated by the node's threads with relaxed atomics, and read as plain data.
 
-use crate::links::contact::{ContactMeter, PeerContact};
+use crate::links::contact::{ContactMeter, LinkRefusal, PeerContact};
 use driftless_node::codec::frame::HelloRefusal;
 use driftless_node::raft::NodeId;
 use driftless_node::{Report, SnapshotDone};
@@ -308,6 +308,11 @@ impl Counters {
         {
             contact.set_in_other_cluster(!matches!(report, Report::PeerReached { .. }));
         }
+        if let Some((peer, refusal)) = refusal_in(report)
+            && let Some(contact) = self.known_contact(peer)
+        {
+            contact.set_refusal(refusal);
+        }
         if let Report::Disk { is_stalled } = report {
             self.is_disk_stalled.store(*is_stalled, Relaxed);
         }
@@ -381,6 +386,19 @@ fn micros(took: Duration) -> u64 {
 /// Adds to a counter.
 pub(crate) fn add(counter: &AtomicU64, value: u64) {
     counter.fetch_add(value, Relaxed);
+}
+
+/// The peer of a report on a handshake, and the refusal if there was one.
+fn refusal_in(report: &Report) -> Option<(NodeId, Option<LinkRefusal>)> {
+    use LinkRefusal::{ByPeer, OfPeer};
+    Some(match *report {
+        Report::PeerReached { peer } => (peer, None),
+        Report::RefusedBy { peer, refusal } => (peer, Some(ByPeer(refusal))),
+        Report::CallerRefused { caller, refusal } => (caller, Some(OfPeer(refusal))),
+        Report::PeerLostItsDisk { peer, .. } => (peer, Some(OfPeer(HelloRefusal::Incarnation))),
+        Report::PeerHasAnOlderDisk { peer } => (peer, Some(OfPeer(HelloRefusal::OlderDisk))),
+        _ => return None,
+    })
 }
 
 #[cfg(test)]

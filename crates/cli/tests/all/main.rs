@@ -32,6 +32,7 @@ mod migration_status;
 mod mounts;
 mod owner;
 mod phases;
+mod planned;
 mod procedures;
 mod quiescence;
 mod released;

@@ -58,6 +58,38 @@ fn the_preflight_names_obstacles_beside_the_running_etcd_and_changes_nothing() {
 }
 
 #[test]
+fn the_preflight_names_only_the_users_that_lose_a_right() {
+    if !has_etcd() {
+        return;
+    }
+    let migration = Migration::of_etcd(1, false);
+    for line in [
+        "user add root:secret",
+        "user grant-role root root",
+        "role add writer",
+        "role grant-permission writer write logs/ --prefix",
+        "role add reader",
+        "role grant-permission reader read log --prefix",
+        "user add shipper:secret",
+        "user grant-role shipper writer",
+        "user add editor:secret",
+        "user grant-role editor writer",
+        "user grant-role editor reader",
+        "auth enable",
+    ] {
+        let mut etcdctl = command("etcdctl");
+        etcdctl.args(migration.client_options("n1")).args(line.split(' '));
+        assert!(etcdctl.output().unwrap().status.success(), "{line}");
+    }
+
+    let text = eventually("the database has the users", || {
+        let text = preflight(&migration, "n1", &[], true);
+        text.contains("can no longer delete").then_some(text)
+    });
+    assert!(text.contains("those keys: shipper. Grant"), "{text}");
+}
+
+#[test]
 fn the_files_of_etcd_3_4_are_refused_by_name() {
     const OLD_ETCD: &str = "/usr/bin/etcd";
     let version = command(OLD_ETCD).arg("--version").output().map(|output| output.stdout);

@@ -9,7 +9,9 @@
 mod model_tests;
 mod presence;
 mod quorum;
+mod refusals;
 mod resources;
+mod restarts;
 mod sides;
 mod symptoms;
 #[cfg(test)]
@@ -42,6 +44,7 @@ pub fn judge(members: &mut [Member], programs: &Programs) -> Verdict {
     case.failing();
     case.unstable();
     case.certificates();
+    case.refused_certificates();
     case.versions();
     let verdict = case.verdict();
     let derive = |member| (case.is_working(member), case.distance(member));
@@ -188,12 +191,25 @@ impl<'a> Case<'a> {
             1 => format!("{cluster} survives the failure of 1{more} voter."),
             n => format!("{cluster} survives the failure of {n}{more} voters."),
         });
-        let problem = |Finding { cause, member, text, remedy }: &Finding<'_>| {
-            Problem::new(cause.clone(), member.map(Member::label), text.clone(), remedy.clone())
-        };
-        let mut problems: Vec<_> = self.findings.iter().map(problem).collect();
+        Verdict { state, survives: survives as u32, summary, problems: self.problems() }
+    }
+
+    /// A refusal or a restart has the same effects as a fault, so the rules treat them alike. Only the problem has
+    /// another name. Several findings can have the same refusal as their cause.
+    fn problems(&self) -> Vec<Problem> {
+        let mut problems = Vec::new();
+        for finding in &self.findings {
+            let Finding { cause, member, text, remedy } = finding;
+            let explained = self.as_refusal(finding).or_else(|| self.as_restart(finding));
+            let problem = explained.unwrap_or_else(|| {
+                Problem::new(cause.clone(), member.map(Member::label), text.clone(), remedy.clone())
+            });
+            if !problems.contains(&problem) {
+                problems.push(problem);
+            }
+        }
         problems.sort_by_key(|problem| problem.cause.clone());
-        Verdict { state, survives: survives as u32, summary, problems }
+        problems
     }
 }
 

@@ -1,6 +1,7 @@
 //! Whether entries are committed, and which voters could form a quorum now.
 
 use super::presence::{is_answered, is_broken};
+use super::refusals::cannot_reconnect;
 use super::{Case, list, majority};
 use crate::{Cause, Contact, Facts, Member, Program, Service};
 use driftless_node::health::{StateProblem, Voter, Voters};
@@ -163,9 +164,14 @@ pub struct Refusal {
     pub is_final: bool,
 }
 
-/// Whether the cluster still has a quorum after `member` stops. `members` must have been
+/// Whether the cluster still has a quorum after `member` stops, and would accept it again. `members` must have been
 /// [judged](crate::judge).
 pub fn may_stop(members: &[Member], member: &Member) -> Result<(), Refusal> {
+    if cannot_reconnect(members, member) {
+        let reason = "it could not connect to the others again".to_owned();
+        return Err(Refusal { reason, is_final: false });
+    }
+
     let is_other = |it: &Member| it.id != member.id;
     let place = members.iter().take_while(|it| is_other(it)).count();
     let voters = voters(members);

@@ -246,13 +246,14 @@ fn the_older_version_is_named() {
 
 #[test]
 fn only_voters_that_store_entries_are_survived_or_let_others_stop() {
-    let faults: [fn(&mut [Member]); 3] = [
-        |all| link(all, 1, 3).stored = Some(899),
-        |all| facts(all, 3).is_starting = true,
-        |all| facts(all, 3).unanswered = 2,
+    type Fault = fn(&mut [Member]);
+    let faults: [(Fault, &str); 3] = [
+        (|all| link(all, 1, 3).stored = Some(899), "behind"),
+        (|all| facts(all, 3).is_starting = true, "restarting"),
+        (|all| facts(all, 3).unanswered = 2, "behind"),
     ];
-    for fault in faults {
-        assert_eq!(verdict(fault), "degraded 0 behind:n3");
+    for (fault, cause) in faults {
+        assert_eq!(verdict(fault), format!("degraded 0 {cause}:n3"));
         let mut all = healthy();
         fault(&mut all);
         judge(&mut all, &Programs::new());
@@ -485,4 +486,78 @@ fn a_member_that_is_not_compared_is_not_healthy_but_still_votes() {
         facts(all, 1).store.differing.push(absent);
     };
     assert_eq!(verdict(accuse), "degraded 1 not-compared:n3");
+}
+
+#[test]
+fn a_report_from_before_a_restart_shows_no_cut() {
+    let with = |connected_ms| {
+        verdict(|all| {
+            facts(all, 3).age_ms = 9_000;
+            link(all, 1, 3).connected_ms = Some(connected_ms);
+            fail(all, 2, 3, 8_000);
+        })
+    };
+    assert_eq!(with(300), "degraded 0 restarting:n3");
+    assert_eq!(with(60_000), "degraded 0 cut-off:n3");
+}
+
+fn refuse(members: &mut [Member], from: usize, to: usize, refused: Refused) {
+    let link = link(members, from, to);
+    (link.contact, link.failing_ms, link.refused) = (Contact::Failed, 9_000, Some(refused));
+    (link.heard_ms, link.probed_ms) = (None, None);
+}
+
+#[test]
+fn a_refusal_has_the_same_name_for_every_observer() {
+    use Refused::{OwnDiskIsNew, OwnDiskIsOlder, PeerHasNewDisk, PeerHasOlderDisk, Tls};
+    for (of_peer, by_peer, cause) in [
+        (PeerHasNewDisk, OwnDiskIsNew, "readmission"),
+        (PeerHasOlderDisk, OwnDiskIsOlder, "refused"),
+        (Tls, Tls, "certificate"),
+    ] {
+        let both_sides = |all: &mut [Member]| {
+            for other in 1..=2 {
+                refuse(all, other, 3, of_peer);
+                refuse(all, 3, other, by_peer);
+            }
+        };
+        let expected = format!("degraded 0 {cause}:n3");
+        let at_leader = verdict(|all| {
+            both_sides(all);
+            all[2].facts = None;
+        });
+        assert_eq!(at_leader, expected);
+        let at_client = verdict(|all| {
+            both_sides(all);
+            all.iter_mut().for_each(|member| member.contact = Contact::Connected);
+        });
+        assert_eq!(at_client, expected);
+        let at_refused = verdict(|all| {
+            both_sides(all);
+            (all[0].facts, all[1].facts) = (None, None);
+            facts(all, 3).age_ms = 0;
+        });
+        let blamed = if by_peer == Tls { "n1 certificate:n2" } else { "n3" };
+        assert_eq!(at_refused, format!("unavailable 0 {cause}:{blamed}"));
+    }
+}
+
+#[test]
+fn a_refusal_hides_no_fault_of_another_member() {
+    let found = verdict(|all| {
+        refuse(all, 1, 3, Refused::PeerHasNewDisk);
+        all[2].facts = None;
+        fail(all, 1, 2, 40);
+    });
+    assert_eq!(found, "unavailable 0 down:n2 readmission:n3");
+}
+
+#[test]
+fn a_member_that_could_not_reconnect_must_not_stop() {
+    let mut all = healthy();
+    link(&mut all, 2, 3).refused = Some(Refused::Tls);
+    let verdict = judge(&mut all, &Programs::new());
+    assert_eq!((verdict.state, &verdict.problems[0].cause), (State::Degraded, &Cause::Certificate));
+    let allowed: Vec<bool> = all.iter().map(|member| may_stop(&all, member).is_ok()).collect();
+    assert_eq!(allowed, [true, false, false]);
 }

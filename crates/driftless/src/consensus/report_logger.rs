@@ -2,6 +2,7 @@
 
 use crate::LEADERSHIP_LOG_TARGET;
 use crate::metrics::{Counters, add};
+use driftless_node::codec::frame::HelloRefusal;
 use driftless_node::raft::{GroupId, NodeId, Role};
 use driftless_node::{Election, Report, Status};
 use std::collections::{BTreeMap, VecDeque};
@@ -89,6 +90,8 @@ fn level(report: &Report) -> log::Level {
         | Report::SnapshotInstalled { .. }
         | Report::SnapshotSent { .. }
         | Report::Agreed(_)
+        // The member calls again. After a restart, the peer first checks that the earlier process has ended.
+        | Report::RefusedBy { refusal: HelloRefusal::Crowded, .. }
         | Report::Members(_) => log::Level::Info,
         _ => log::Level::Warn,
     }

@@ -1,10 +1,14 @@
 //! Measures the contact with each peer for operators: when it was last heard from, and why it cannot be
 //! reached. No decision depends on it.
 
+use driftless_node::codec::frame::HelloRefusal;
 use parking_lot::Mutex;
 use std::io;
 use std::sync::atomic::AtomicU64;
-use std::time::Instant;
+use std::time::{Duration, Instant};
+
+/// A refusal is forgotten after this time, unless it is repeated. It covers two probes.
+const REFUSAL_LASTS: Duration = Duration::from_secs(12);
 
 /// The contact with a peer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -23,6 +27,26 @@ pub struct PeerContact {
     pub is_in_other_cluster: bool,
     /// When this member last stopped reaching it, or first failed to.
     pub lost_at: Option<Instant>,
+    /// The last refusal of a connection with it, and its time.
+    refused: Option<(LinkRefusal, Instant)>,
+}
+
+impl PeerContact {
+    /// Why new connections with the peer are refused. An earlier connection may still be open.
+    pub fn refusal(&self) -> Option<LinkRefusal> {
+        self.refused.filter(|(_, at)| at.elapsed() < REFUSAL_LASTS).map(|(refusal, _)| refusal)
+    }
+}
+
+/// Why one of two members refuses the other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkRefusal {
+    /// The TLS handshake fails.
+    Tls,
+    /// This member refuses the peer.
+    OfPeer(HelloRefusal),
+    /// The peer refuses this member.
+    ByPeer(HelloRefusal),
 }
 
 /// Why a peer cannot be reached.
@@ -75,12 +99,17 @@ impl ContactMeter {
         let mut contact = self.contact.lock();
         contact.is_rejected = is_rejected;
         contact.is_in_other_cluster &= failure != DialFailure::Refused;
+        contact.refused.take_if(|_| failure == DialFailure::Refused);
         contact.failure = Some(failure);
         contact.lost_at.get_or_insert_with(Instant::now);
     }
 
     pub(crate) fn set_in_other_cluster(&self, is_in_other_cluster: bool) {
         self.contact.lock().is_in_other_cluster = is_in_other_cluster;
+    }
+
+    pub(crate) fn set_refusal(&self, refusal: Option<LinkRefusal>) {
+        self.contact.lock().refused = refusal.map(|refusal| (refusal, Instant::now()));
     }
 
     pub(crate) fn lost(&self) {
@@ -92,7 +121,9 @@ impl ContactMeter {
     }
 
     pub(crate) fn probed(&self) {
-        self.contact.lock().probed_at = Some(Instant::now());
+        let mut contact = self.contact.lock();
+        contact.probed_at = Some(Instant::now());
+        contact.refused = None;
     }
 
     pub(crate) fn read(&self) -> PeerContact {

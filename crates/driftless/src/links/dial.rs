@@ -1,6 +1,7 @@
 //! The dialling side of peer links.
 
-use super::contact::{ContactMeter, DialFailure};
+use super::contact::{ContactMeter, DialFailure, LinkRefusal};
+use super::frame_decoder::DecodeError;
 use super::local::LocalDialler;
 use super::probe::probe;
 use super::{Direction, LinkContext, LinkEnd, LinkReport, configure_socket, run_link};
@@ -11,6 +12,7 @@ use crate::net::unix_socket::unix_path;
 use crate::system::connect_unix;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::future::pending;
 use std::io;
 use std::sync::Arc;
@@ -123,7 +125,12 @@ pub(super) async fn dial(context: Arc<LinkContext>, peer: NodeId, address: Strin
             Err(error) => {
                 context.counters.peer_failed(peer);
                 contact.failed(DialFailure::of(&error), super::contact::is_rejection(&error));
-                dial_log.failed(&error);
+                if error.kind() == io::ErrorKind::InvalidData {
+                    contact.set_refusal(Some(LinkRefusal::Tls));
+                    dial_log.failed(&error, log::Level::Warn);
+                } else {
+                    dial_log.failed(&error, log::Level::Info);
+                }
             }
         }
 
@@ -159,6 +166,9 @@ fn count_end(context: &LinkContext, contact: &ContactMeter, peer: NodeId, report
         LinkEnd::HandshakeTimeout | LinkEnd::Stalled => contact.failed(DialFailure::Silent, false),
         _ => contact.failed(DialFailure::Other, report.duration < STABLE_LINK_MIN),
     }
+    if matches!(report.end, LinkEnd::Refused(_) | LinkEnd::Malformed(DecodeError::Tls)) {
+        contact.set_refusal(Some(LinkRefusal::Tls));
+    }
     if !matches!(report.end, LinkEnd::ByNode) {
         context.counters.peer_failed(peer);
     }
@@ -173,30 +183,32 @@ struct DialLog<'a> {
     peer: NodeId,
     address: &'a str,
     was_ever_reached: bool,
-    /// Whether a failed attempt was logged since the last connection.
-    has_logged_failure: bool,
+    /// The level at which a failed attempt was logged since the last link.
+    logged_failure: Option<log::Level>,
     /// Whether an unexpected end was logged since the last stable link.
     has_logged_end: bool,
 }
 
 impl<'a> DialLog<'a> {
     fn new(peer: NodeId, address: &'a str) -> Self {
-        Self {
-            peer,
-            address,
-            was_ever_reached: false,
-            has_logged_failure: false,
-            has_logged_end: false,
-        }
+        Self { peer, address, was_ever_reached: false, logged_failure: None, has_logged_end: false }
     }
 
-    fn connected(&mut self) {
+    fn connected(&self) {
         log::debug!("connected to member {} at {}", self.peer, self.address);
-        self.has_logged_failure = false;
     }
 
     /// The node reports the loss of a member, because it knows whether the member was connected at all.
     fn ended(&mut self, report: &LinkReport) {
+        // etcd answers in both ways during a migration. The verdict names the program.
+        match &report.end {
+            LinkEnd::Malformed(answer @ DecodeError::Http) => {
+                return self.failed(answer, log::Level::Info);
+            }
+            LinkEnd::HandshakeTimeout => return self.failed(&report.end, log::Level::Info),
+            _ => self.logged_failure = None,
+        }
+
         let is_news = !self.has_logged_end && !report.end.is_expected();
         let level = if is_news { log::Level::Warn } else { log::Level::Debug };
         log::log!(
@@ -211,23 +223,15 @@ impl<'a> DialLog<'a> {
         self.was_ever_reached |= report.hello_received;
     }
 
-    fn failed(&mut self, error: &io::Error) {
-        let is_certificate_refused = error.kind() == io::ErrorKind::InvalidData;
-        let level = if self.has_logged_failure {
-            log::Level::Debug
-        } else if is_certificate_refused {
-            log::Level::Warn
-        } else {
-            log::Level::Info
-        };
+    fn failed(&mut self, error: &dyn Display, level: log::Level) {
+        let is_repeated = self.logged_failure.replace(level) == Some(level);
+        let level = if is_repeated { log::Level::Debug } else { level };
         let Self { peer, address, .. } = self;
         let yet = if self.was_ever_reached { "" } else { " yet" };
         log::log!(
             level,
             "cannot reach member {peer} at {address}{yet} ({error}); retrying until it answers"
         );
-
-        self.has_logged_failure = true;
     }
 }
 

@@ -23,7 +23,7 @@ const READ_BYTES_MIN: usize = 32 << 10;
 const HELLO_BYTES_MAX: usize = 64 << 10;
 
 /// Why a stream cannot be split into frames.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DecodeError {
     /// A header is invalid.
     Header(FrameError),
@@ -31,6 +31,8 @@ pub(crate) enum DecodeError {
     HelloTooLong(usize),
     /// The stream is encrypted.
     Tls,
+    /// The stream is a response of HTTP.
+    Http,
 }
 
 impl fmt::Display for DecodeError {
@@ -47,6 +49,9 @@ impl fmt::Display for DecodeError {
             Self::Tls => f.write_str(
                 "the other side uses TLS, and this one does not: the peer URLs of a member must \
                  begin with https:// if its port is encrypted, and otherwise with http://",
+            ),
+            Self::Http => f.write_str(
+                "an HTTP server answers there, such as a member that runs etcd, or a client port",
             ),
         }
     }
@@ -68,6 +73,9 @@ impl FrameDecoder {
         // large.
         if !self.hello_received && matches!(&self.buffer[..], [0x15 | 0x16, 3, 1..=4, ..]) {
             return Err(DecodeError::Tls);
+        }
+        if !self.hello_received && self.buffer.starts_with(b"HTTP/") {
+            return Err(DecodeError::Http);
         }
         let Some(header) = self.buffer.first_chunk::<HEADER_BYTES>() else { return Ok(None) };
         let bytes = frame_len(header).map_err(DecodeError::Header)?;
@@ -158,6 +166,10 @@ mod tests {
         let mut decoder = FrameDecoder::default();
         feed(&mut decoder, &[0x15, 3, 3, 0, 2, 2, 50]);
         assert_eq!(decoder.next(), Err(DecodeError::Tls));
+
+        let mut decoder = FrameDecoder::default();
+        feed(&mut decoder, b"HTTP/1.1 400 Bad Request\r\n");
+        assert_eq!(decoder.next(), Err(DecodeError::Http));
 
         let mut decoder = FrameDecoder::default();
         feed(&mut decoder, b"GET / HTTP/1.1\r\nHost: example\r\n\r\n");

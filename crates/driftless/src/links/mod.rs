@@ -32,7 +32,7 @@ use crate::net::unix_socket::is_unix;
 use crate::system;
 use bytes::{Buf, Bytes, BytesMut};
 use driftless_node::{Frame, LinkId};
-use frame_decoder::FrameDecoder;
+use frame_decoder::{DecodeError, FrameDecoder};
 use halves::{ReadHalf, WriteHalf, split};
 use parking_lot::Mutex;
 use std::collections::VecDeque;
@@ -150,7 +150,7 @@ enum LinkEnd {
     /// The peer refused the encrypted connection.
     Refused(String),
     /// The received data is not a valid sequence of frames.
-    Malformed(String),
+    Malformed(DecodeError),
     /// The first frame did not arrive in time.
     HandshakeTimeout,
     /// The socket accepted no data for too long.
@@ -461,7 +461,7 @@ async fn read_frames(
         // The frames before the invalid one are still valid.
         context.inbox.push_frames(link, &mut frames, bytes);
         if let Some(error) = malformed {
-            return LinkEnd::Malformed(error.to_string());
+            return LinkEnd::Malformed(error);
         }
         while context.inbox.is_full_of_frames() {
             tokio::task::yield_now().await;

@@ -1,14 +1,17 @@
 //! Probes: measure the round-trip time to each peer. As in etcd, each member sends a small request
 //! to every other member every few seconds, on a separate connection. So the round-trip time is
-//! also known between followers, and does not include disk latency.
+//! also known between followers, and does not include disk latency. A probe also shows whether
+//! the next link would pass the TLS handshake.
 
 use super::LinkContext;
+use super::contact::LinkRefusal;
 use crate::net::address::Address;
 use crate::net::lookup::round_trip;
 use bytes::Bytes;
 use driftless_node::codec::PeerFrame;
 use driftless_node::raft::NodeId;
 use std::convert::Infallible;
+use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -24,10 +27,17 @@ pub(super) async fn probe(
 ) -> Infallible {
     loop {
         sleep(PROBE_EVERY).await;
-        // If the peer does not answer, its link fails too, and the metrics count that failure.
         let answer = round_trip(at, &address, context.security.as_deref());
-        if let Ok(Ok(took)) = timeout(context.limits.handshake_max, answer).await {
-            context.counters.round_trip(peer, took);
+        match timeout(context.limits.handshake_max, answer).await {
+            Ok(Ok(took)) => context.counters.round_trip(peer, took),
+            Ok(Err(error)) if error.kind() == io::ErrorKind::InvalidData => {
+                context.counters.contact(peer).set_refusal(Some(LinkRefusal::Tls));
+                context.failures.log(format!(
+                    "the link to member {peer} is open, but a new connection fails: {error}"
+                ));
+            }
+            // If the peer does not answer, its link fails too, and the metrics count that failure.
+            _ => {}
         }
     }
 }

@@ -191,6 +191,16 @@ impl AuthTable {
         self.revision == FIRST_REVISION && !self.is_enabled()
     }
 
+    /// Whether the user has a permission to write keys that no permission lets it read.
+    pub fn has_write_only_keys(&self, user: &User) -> bool {
+        let readable = &self.key_rights(user).read;
+        let roles = user.roles.iter().filter_map(|role| self.roles.get(role));
+        let is_unreadable = |permission: &Permission| {
+            !readable.contains(&permission.key, RangeEnd::from_range_end(&permission.range_end))
+        };
+        !user.is_root() && roles.flat_map(|role| &role.permissions).any(is_unreadable)
+    }
+
     pub(crate) fn key_rights<'a>(&self, user: &'a User) -> &'a KeyRights {
         user.keys.get_or_init(|| {
             let roles = || user.roles.iter().filter_map(|role| self.roles.get(role));

@@ -4,11 +4,12 @@ use super::window::Sample;
 use super::{Diagnosis, Setup, millis, now_ms};
 use crate::backend::Backend;
 use crate::metrics::{Label, Load, OutOfSpace};
-use driftless::internal::{DialFailure, PeerContact};
+use driftless::internal::{DialFailure, HelloRefusal, LinkRefusal, PeerContact};
 use driftless::{NodeId, PeerMetrics, Role};
 use driftless_api::escape::readable;
 use driftless_diagnosis::{
-    Certificate, Contact, Disk, Facts, Link, Log, Requests, SHARES_MAX, Share, Store, not_compared,
+    Certificate, Contact, Disk, Facts, Link, Log, Refused, Requests, SHARES_MAX, Share, Store,
+    not_compared,
 };
 use rustix::time::{ClockId, clock_gettime};
 use std::sync::atomic::Ordering::Relaxed;
@@ -104,7 +105,8 @@ impl<B: Backend> Diagnosis<B> {
     }
 
     fn link(&self, to: NodeId, contact: PeerContact) -> Link {
-        let is_reached = self.member.backend().reached_for(to).is_some();
+        let connected_ms = self.member.backend().reached_for(to).map(millis);
+        let is_reached = connected_ms.is_some();
         let since = |at: Option<Instant>| at.map(|at| millis(at.elapsed()));
         Link {
             to: hex(to),
@@ -118,6 +120,8 @@ impl<B: Backend> Diagnosis<B> {
             heard_ms: since(contact.heard_at),
             probed_ms: since(contact.probed_at),
             failing_ms: since(contact.lost_at).filter(|_| !is_reached).unwrap_or(0),
+            connected_ms,
+            refused: contact.refusal().and_then(refused),
             stored: None,
             restarts: self.others.lock().restarts(to.0),
         }
@@ -144,6 +148,22 @@ impl<B: Backend> Diagnosis<B> {
             is_undecided: comparison.is_undecided,
             needs_choice: comparison.needs_choice,
         }
+    }
+}
+
+/// `None` if the refusal is transient, or if the verdict learns of it as the program at that address.
+fn refused(refusal: LinkRefusal) -> Option<Refused> {
+    use HelloRefusal::{Incarnation, NotAMember, NotMe, OlderDisk, Removed};
+    use LinkRefusal::{ByPeer, OfPeer, Tls};
+    match refusal {
+        Tls => Some(Refused::Tls),
+        OfPeer(Incarnation) => Some(Refused::PeerHasNewDisk),
+        OfPeer(OlderDisk) => Some(Refused::PeerHasOlderDisk),
+        ByPeer(Incarnation) => Some(Refused::OwnDiskIsNew),
+        ByPeer(OlderDisk) => Some(Refused::OwnDiskIsOlder),
+        ByPeer(NotAMember | Removed) => Some(Refused::NoMember),
+        ByPeer(NotMe) => Some(Refused::WrongAddress),
+        OfPeer(_) | ByPeer(_) => None,
     }
 }
 

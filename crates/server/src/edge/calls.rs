@@ -215,7 +215,8 @@ impl StreamCall {
         self.requests.wake_on_read(context);
         if let Some(frames) = std::task::ready!(self.frames.poll_recv(context)) {
             let bytes = self.message_bytes(&frames);
-            self.meter.sent_piece(bytes as u64);
+            let messages = (frames.len() - bytes) / PREFIX_BYTES;
+            self.meter.sent_piece(messages as u64, bytes as u64);
             let is_compressed = self.encoding == Encoding::Gzip;
             let frames = if is_compressed { compress_each(frames) } else { frames };
             return Poll::Ready(StreamPart::Frames(match &self.budget {

@@ -206,9 +206,9 @@ async fn stream<B: Backend>(
     let forward = async move {
         let mut has_begun = false;
         while let Some(buffer) = frames.recv().await {
-            meter.sent(&buffer);
             // Each response is a chunk of its own, because some clients decode each chunk as one object.
             for frame in split_frames(buffer) {
+                meter.sent(&frame);
                 // If the client has gone, the whole call ends.
                 let Ok(room) = parts.reserve().await else { return Ok(has_begun) };
                 let text = response_text(route.response, frame, ["{\"result\":", "}\n"]).await?;

@@ -177,7 +177,7 @@ const READY: [Check; 4] =
 /// components.
 async fn checks<B: Backend>(
     services: &Services<B>,
-    kind: &str,
+    kind: &'static str,
     all: &[Check],
     only: Option<&str>,
     query: &Query<'_>,
@@ -195,7 +195,9 @@ async fn checks<B: Backend>(
             let _ = writeln!(report, "[+]{name} excluded: ok");
             continue;
         }
-        match check.run(services).await {
+        let result = check.run(services).await;
+        services.member().metrics().health_checks.add(kind, name, result.is_ok());
+        match result {
             Ok(()) => {
                 let _ = writeln!(report, "[+]{name} ok");
             }

@@ -29,6 +29,8 @@ struct OfThread {
 #[derive(Debug, Default)]
 struct OfMethod {
     started: Counter,
+    received_messages: Counter,
+    sent_messages: Counter,
     handled: [Counter; Code::COUNT],
     latency: [Counter; LATENCY_BOUNDS_US.len() + 1],
     latency_sum_us: Counter,
@@ -95,12 +97,17 @@ impl CallCounters {
         counters.latency_sum_us.add(took_us);
     }
 
-    pub(super) fn received(&self, bytes: u64) {
-        self.of_thread().received_bytes.add(bytes);
+    /// Counts one message.
+    pub(super) fn received(&self, method: Method, bytes: u64) {
+        let counters = self.of_thread();
+        counters.methods[method as usize].received_messages.add(1);
+        counters.received_bytes.add(bytes);
     }
 
-    pub(super) fn sent(&self, bytes: u64) {
-        self.of_thread().sent_bytes.add(bytes);
+    pub(super) fn sent(&self, method: Method, messages: u64, bytes: u64) {
+        let counters = self.of_thread();
+        counters.methods[method as usize].sent_messages.add(messages);
+        counters.sent_bytes.add(bytes);
     }
 
     fn of_thread(&self) -> &OfThread {
@@ -145,11 +152,19 @@ impl CallCounters {
                 method.name()
             )
         };
-        let name = "grpc_server_started_total";
-        text.head(name, "counter", "Total number of RPCs started on the server.");
-        for method in used() {
-            text.sample(name, &labels(method), self.sum_of(method, |it| &it.started));
-        }
+        let mut by_method = |name, help, counter: fn(&OfMethod) -> &Counter| {
+            text.head(name, "counter", help);
+            for method in used() {
+                text.sample(name, &labels(method), self.sum_of(method, counter));
+            }
+        };
+        let help = "Total number of RPCs started on the server.";
+        by_method("grpc_server_started_total", help, |it| &it.started);
+        let help = "Messages received from clients.";
+        by_method("grpc_server_msg_received_total", help, |it| &it.received_messages);
+        by_method("grpc_server_msg_sent_total", "Messages sent to clients.", |it| {
+            &it.sent_messages
+        });
         let name = "grpc_server_handled_total";
         text.head(name, "counter", "Total number of RPCs completed on the server.");
         for method in used() {

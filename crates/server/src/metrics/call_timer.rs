@@ -62,7 +62,7 @@ enum TokenUser {
 /// Counts the messages of a streaming call.
 pub(crate) struct StreamMeter {
     meter: Arc<ClientMeter>,
-    is_load: bool,
+    method: Method,
     received_bytes: AtomicU64,
     sent_bytes: AtomicU64,
 }
@@ -70,25 +70,25 @@ pub(crate) struct StreamMeter {
 impl StreamMeter {
     pub(crate) fn received(&self, message: &Bytes) {
         let bytes = message.len() as u64;
-        self.meter.metrics.calls.received(bytes);
+        self.meter.metrics.calls.received(self.method, bytes);
         self.received_bytes.fetch_add(bytes, Relaxed);
         self.add_load(Load { requests: 1, bytes, time_us: 0 });
     }
 
-    /// Counts messages that are already framed.
-    pub(crate) fn sent(&self, frames: &Bytes) {
-        self.sent_piece(message_bytes(frames));
+    /// Counts one message that is already framed.
+    pub(crate) fn sent(&self, frame: &Bytes) {
+        self.sent_piece(1, message_bytes(frame));
     }
 
-    /// Counts bytes of messages, without their prefixes.
-    pub(crate) fn sent_piece(&self, bytes: u64) {
-        self.meter.metrics.calls.sent(bytes);
+    /// Counts a piece in which this number of messages begins. Its bytes exclude their prefixes.
+    pub(crate) fn sent_piece(&self, messages: u64, bytes: u64) {
+        self.meter.metrics.calls.sent(self.method, messages, bytes);
         self.sent_bytes.fetch_add(bytes, Relaxed);
         self.add_load(Load { requests: 0, bytes, time_us: 0 });
     }
 
     fn add_load(&self, load: Load) {
-        if self.is_load {
+        if is_load(self.method) {
             self.meter.metrics.load.add(&self.meter.client.label, None, load, Instant::now());
         }
     }
@@ -145,7 +145,7 @@ impl CallTimer {
     /// Counts the message of a unary call.
     pub(crate) fn received(&mut self, message: &Bytes) {
         self.received_bytes = message.len() as u64;
-        self.meter.metrics.calls.received(self.received_bytes);
+        self.meter.metrics.calls.received(self.method, self.received_bytes);
         if let Some(key) = key_of(self.method, message) {
             self.prefix = Some(Label::of_key(key));
             self.slow_key = Some((Text::new(key), is_range(self.method, message)));
@@ -156,7 +156,7 @@ impl CallTimer {
     /// Counts the response of a unary call, whose frame has this size.
     pub(crate) fn sent(&mut self, frame_bytes: usize) {
         self.sent_bytes = frame_bytes.saturating_sub(PREFIX_BYTES) as u64;
-        self.meter.metrics.calls.sent(self.sent_bytes);
+        self.meter.metrics.calls.sent(self.method, 1, self.sent_bytes);
     }
 
     /// Runs `poll`, which polls the future of a unary call, and notes what the call waits for.
@@ -197,7 +197,7 @@ impl CallTimer {
         self.warns = false;
         let meter = Arc::new(StreamMeter {
             meter: Arc::clone(&self.meter),
-            is_load: is_load(self.method),
+            method: self.method,
             received_bytes: AtomicU64::new(0),
             sent_bytes: AtomicU64::new(0),
         });

@@ -2,6 +2,7 @@
 
 use super::access_log::AccessSender;
 use super::call_counters::CallCounters;
+use super::health_checks::HealthChecks;
 use super::load::LoadTables;
 use super::outcomes::{Outcomes, SERVICES, Tally};
 use super::slow_requests::SlowRequests;
@@ -29,6 +30,7 @@ pub struct Metrics {
     /// Events up to this revision are late.
     pub(crate) late_revision: AtomicI64,
     pub(crate) outcomes: Outcomes,
+    pub(crate) health_checks: HealthChecks,
     pub(crate) slow_read_indexes: AtomicU64,
     pub(crate) failed_read_indexes: AtomicU64,
     /// Renewals by this member as the leader.
@@ -56,6 +58,7 @@ impl Default for Metrics {
             late_events: AtomicU64::new(0),
             late_revision: AtomicI64::new(0),
             outcomes: Outcomes::default(),
+            health_checks: HealthChecks::default(),
             slow_read_indexes: AtomicU64::new(0),
             failed_read_indexes: AtomicU64::new(0),
             leases_renewed: AtomicU64::new(0),

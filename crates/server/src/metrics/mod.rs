@@ -6,6 +6,7 @@ mod call_timer;
 mod client;
 mod counters;
 mod exposition;
+mod health_checks;
 mod load;
 mod outcomes;
 mod phases;

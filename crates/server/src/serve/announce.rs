@@ -64,7 +64,7 @@ fn log_change<B: Backend>(services: &Services<B>, last: &Status, now: &Status, l
     let name = member.names();
     let subject = |id: NodeId| if id == now.node_id { "this member".to_owned() } else { name(id) };
     if let (None, Some(lost)) = (now.leader, last.leader) {
-        log::warn!("lost the leader {} of term {}", name(lost), last.term);
+        log::info!("lost the leader {} of term {}", name(lost), last.term);
     }
     if now.role == Role::Candidate && (last.role, last.term) != (now.role, term) {
         log::info!("this member starts an election in term {term}");
@@ -79,7 +79,8 @@ fn log_change<B: Backend>(services: &Services<B>, last: &Status, now: &Status, l
         if *logged < election.term && (election.term, true) <= (term, now.leader.is_some()) {
             *logged = election.term;
             let (leader, reason) = (subject(election.leader), member.reason_of(&election, &name));
-            log::info!("{leader} is the leader in term {}: {reason}", election.term);
+            let level = if election.is_failover() { log::Level::Warn } else { log::Level::Info };
+            log::log!(level, "{leader} is the leader in term {}: {reason}", election.term);
         }
     }
 }

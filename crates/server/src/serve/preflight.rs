@@ -9,7 +9,7 @@ use crate::takeover::checks::{
 use crate::takeover::messages::{CATCH_UP, USE_TCP, name};
 use crate::takeover::peers::{Peer, PeerReport, has_http_proxy, probe, report_of};
 use driftless::Tls;
-use driftless_backup::{BackupError, EtcdMember};
+use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_data_dir::data_dir::{EtcdDir, Inventory, Stage};
 use driftless_takeover::{self as protocol, Files, Promise, Relation, View};
 use std::fmt::Write as _;
@@ -23,6 +23,9 @@ const PAUSE_SECONDS_PER_GB: u64 = 13;
 
 const EMPTY_PASSWORDS: &str =
     "a user with an empty password can no longer log in: give each such user a password";
+
+const UNAUTHENTICATED_CALLS: &str = "calls for leases, `Status` and `MemberList` need a user, and compactions the role \
+     root, as in etcd from 3.5.28 and 3.6.9 on: give credentials to the clients that have none";
 
 const FORWARDED_CERTIFICATES: &str = "until a majority is migrated, a client of this member sees the certificate of another one: unless \
      all certificates have the name that the client uses, give it the other endpoints too";
@@ -89,9 +92,9 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
         match loaded {
             Ok(state) => {
                 state_bytes = state.snapshot_bytes();
-                findings
-                    .notes
-                    .extend(state.is_authentication_enabled().then(|| EMPTY_PASSWORDS.to_owned()));
+                if state.is_authentication_enabled() {
+                    findings.notes.extend(stricter_permissions(&state, files.cluster_version()));
+                }
             }
             Err(error @ (BackupError::Database { .. } | BackupError::Content { .. }))
                 if files.is_in_use() =>
@@ -158,6 +161,23 @@ fn changed_defaults(config: &MemberConfig) -> Vec<String> {
          deletion of more than about 100,000 keys or 64 MiB can cancel their watches (docs/operators/limits.md)",
     );
     notes.into_iter().map(str::to_owned).collect()
+}
+
+/// The differences of docs/operators/etcd.md that concern the users of this cluster.
+fn stricter_permissions(state: &Backup, etcd_version: Option<String>) -> Vec<String> {
+    let mut notes = vec![EMPTY_PASSWORDS.to_owned()];
+    let write_only = state.users_with_write_only_keys();
+    if !write_only.is_empty() {
+        notes.push(format!(
+            "these users may write keys that they may not read, and can no longer delete those keys: {}. Grant \
+             `readwrite` if they must",
+            write_only.join(", ")
+        ));
+    }
+    if etcd_version.is_some_and(|it| it.starts_with("3.5") || it.starts_with("3.6")) {
+        notes.push(UNAUTHENTICATED_CALLS.to_owned());
+    }
+    notes
 }
 
 fn directory_of_etcd(config: &MemberConfig) -> Result<EtcdDir, String> {

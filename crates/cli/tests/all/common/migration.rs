@@ -54,12 +54,13 @@ impl Migration {
         self.names.iter().for_each(|name| self.expect_stored_version(name));
     }
 
-    /// Until etcd has stored the version of the cluster, its files look like those of 3.4.
+    /// A migration is refused until etcd has stored the version of the cluster.
     fn expect_stored_version(&self, name: &str) {
         driftless_harness::eventually("etcd has stored its version", || {
             let output = command(DRIFTLESS).arg("preflight").args(self.options(name)).output();
             let text = String::from_utf8(output.unwrap().stdout).unwrap();
-            (!self.etcd.starts_with("etcd") || !text.contains("3.4 or older")).then_some(())
+            (!self.etcd.starts_with("etcd") || !text.contains("not stored its version"))
+                .then_some(())
         });
     }
 

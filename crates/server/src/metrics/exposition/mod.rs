@@ -60,6 +60,7 @@ pub(crate) fn render(
     if !member.is_witness {
         store::store(&mut text, backend.reader(), metrics, member.quota);
     }
+    metrics.health_checks.write(&mut text);
     metrics.calls.write(&mut text, metrics.access_log.as_ref());
     text.gauge(
         "driftless_client_memory_bytes",

@@ -91,6 +91,12 @@ pub(super) fn node(text: &mut MetricsText, backend: &impl Backend, member: &Memb
         node.disk_bytes_written,
     );
     peers(text, &node.peers);
+    let name = "etcd_network_active_peers";
+    text.head(name, "gauge", "1 for each peer to which this member is connected.");
+    for peer in node.peers.keys() {
+        let labels = format!("Local=\"{id:x}\",Remote=\"{:x}\"", peer.0);
+        text.sample(name, &labels, u8::from(backend.reached_for(*peer).is_some()));
+    }
 
     text.gauge(
         "driftless_is_witness",
