@@ -5,10 +5,13 @@ import { accessSync, constants, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { delimiter, join } from "node:path";
 
-const names = ["chromium", "chromium-browser", "google-chrome"];
-
 /** The path of an installed Chromium, if there is one. */
 export function findChromium() {
+  return findProgram(["chromium", "chromium-browser", "google-chrome"]);
+}
+
+/** The path of the first installed program with one of these names. @param {string[]} names */
+export function findProgram(names) {
   const folders = (process.env.PATH ?? "").split(delimiter);
   const candidates = folders.flatMap((folder) => names.map((name) => join(folder, name)));
   return candidates.find((path) => {
