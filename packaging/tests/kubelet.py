@@ -6,6 +6,7 @@ import json
 import ssl
 import tempfile
 import threading
+import time
 import urllib.error
 import urllib.request
 from pathlib import Path
@@ -99,7 +100,9 @@ class Kubelet(threading.Thread):
         phase = "Failed" if code and phase == "Succeeded" else phase
         probes = "startupProbe", "livenessProbe", "readinessProbe"
         ready = code is None and all(probe(pod, kind, network) for kind in probes)
-        status = {"phase": phase, "conditions": [{"type": "Ready", "status": str(ready)}]}
+        # `minReadySeconds` counts from this time.
+        now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+        status = {"phase": phase, "conditions": [{"type": "Ready", "status": str(ready), "lastTransitionTime": now}]}
         known = [it["status"] for it in pod["status"].get("conditions", [])]
         if (pod["status"]["phase"], known) != (phase, [str(ready)]):
             metadata = {"resourceVersion": pod["metadata"]["resourceVersion"]}

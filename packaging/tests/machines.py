@@ -1,6 +1,7 @@
 """An empty Debian machine: systemd in a container, with sshd and a user who may use sudo."""
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -9,6 +10,8 @@ from pathlib import Path
 from support import TARGET, Failed, Network, eventually, run
 
 USER = "ann"
+# Under the name etcd, the program logs JSON.
+WARNING = re.compile(r'^\S+ (warn|error) |"level":"(warn|error)"')
 # Ends the shell before a command that may change something. A file has the count, because of subshells.
 INTERRUPT = """interrupt() {
   [[ $BASH_COMMAND =~ ^(ssh|sudo|driftless\\ member) && ! $BASH_COMMAND =~ (sudo\\ cat|backup\\ verify) ]] || return 0
@@ -89,6 +92,11 @@ class Machine:
     def unit(self, name, unit="driftless"):
         """A property of the unit."""
         return self.shell(f"systemctl show --value --property={name} {unit}").strip()
+
+    def warnings(self):
+        """The warnings and errors that Driftless has logged on this machine."""
+        journal = self.shell("sudo journalctl --sync", "sudo journalctl --quiet --output=cat _EXE=/usr/bin/driftless")
+        return [line for line in journal.splitlines() if WARNING.search(line)]
 
     def power_off(self):
         try:

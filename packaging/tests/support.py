@@ -14,6 +14,13 @@ import pytest
 REPOSITORY = Path(__file__).parents[2]
 TARGET = Path(os.environ["TARGET"])
 BLOCK = re.compile(r"^```sh\n(.*?)^```", re.MULTILINE | re.DOTALL)
+QUOTED = re.compile(r"warns? `([^`]+)`")
+OF_A_BUSY_MACHINE = [
+    "did not run for",
+    "others since the last warning",
+    "the disk does not respond",
+    "the disk responds",
+]
 
 
 class Failed(Exception):
@@ -76,6 +83,17 @@ def steps(guide):
     text = (REPOSITORY / "docs/guides" / guide).read_text()
     sections = re.findall(r"^## \d\. (.*?)(?=^## |\Z)", text, re.MULTILINE | re.DOTALL)
     return ["\n".join(re.findall(BLOCK, section)) for section in sections]
+
+
+@contextlib.contextmanager
+def announced_warnings(guide, machines):
+    """Fails if a member or the backup logs a warning within the `with` block, unless the guide quotes words of it."""
+    seen = [len(machine.warnings()) for machine in machines]
+    yield
+    quoted = QUOTED.findall((REPOSITORY / "docs/guides" / guide).read_text())
+    logged = [line for machine, count in zip(machines, seen, strict=True) for line in machine.warnings()[count:]]
+    unexpected = [line for line in logged if not any(words in line for words in [*quoted, *OF_A_BUSY_MACHINE])]
+    assert not unexpected, f"{guide} does not announce:\n" + "\n".join(unexpected)
 
 
 class Network:

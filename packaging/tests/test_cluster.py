@@ -10,7 +10,18 @@ import shutil
 
 import pytest
 
-from support import REPOSITORY, Failed, Writes, earlier_release, eventually, manual, released, run, steps
+from support import (
+    REPOSITORY,
+    Failed,
+    Writes,
+    announced_warnings,
+    earlier_release,
+    eventually,
+    manual,
+    released,
+    run,
+    steps,
+)
 
 INSTALL, UPGRADE, BACKUP = steps("install.md"), steps("upgrade.md"), steps("backup.md")
 SESSION = "source ~/driftless/cluster.sh"
@@ -35,7 +46,8 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
         return [machine.unit("MainPID") for machine in machines]
 
     shutil.copy(released("*.deb"), admin.home)
-    output = admin.shell(*INSTALL)
+    with announced_warnings("install.md", machines):
+        output = admin.shell(*INSTALL)
     assert "HEALTHY" in output and "no damage found" in output
     assert len(json.loads(driftless("members --json"))["members"]) == 3
     assert [machine.unit("UnitFileState") for machine in machines] == ["enabled"] * 3
@@ -45,7 +57,7 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     with pytest.raises(Failed, match="machine1 has data"):
         admin.shell(SESSION, INSTALL[3])
 
-    with Writes(driftless) as writes:
+    with Writes(driftless) as writes, announced_warnings("upgrade.md", machines):
         authority = (admin.home / "driftless/client-ca.key").read_text()
         admin.shell(SESSION, INSTALL[2], INSTALL[4], *manual("guides/install.md", "Enable authentication"))
         assert (admin.home / "driftless/client-ca.key").read_text() == authority
@@ -80,7 +92,8 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     driftless("del --prefix load/")
     eventually(lambda: f"revision {revision + 1} " in admin.shell(*manual("guides/backup.md", "Check the backup")))
     machines[2].shell("sudo systemctl stop driftless", "sudo rm -r /var/lib/driftless")
-    assert "no damage found" in admin.shell(SESSION, export, name, replace, backup)
+    with announced_warnings("backup.md", machines):
+        assert "no damage found" in admin.shell(SESSION, export, name, replace, backup)
     writes.check()
     driftless("put after restore")
     assert "true" in driftless("auth status --json")
@@ -92,6 +105,7 @@ def test_a_cluster_is_installed_restarted_upgraded_and_restored(boot, tmp_path):
     with pytest.raises(Failed, match="timeout"):
         admin.shell(SESSION, UPGRADE[2])
     assert processes()[1:] == before[1:]
+    assert any("trusted CA" in line for line in admin.warnings())
     driftless(f"put still serving --endpoints https://{machines[1].address}:2379")
 
 
@@ -156,7 +170,7 @@ def test_a_restore_and_its_undo_are_interrupted_after_each_command(boot):
 
 
 def test_lost_members_are_replaced_and_the_cluster_is_monitored(boot):
-    admin, lost, reused, _ = boot(4)
+    admin, lost, reused, _ = machines = boot(4)
     admin.allow_quick_restarts()
     shutil.copy(released("*.deb"), admin.home)
     admin.shell(*INSTALL)
@@ -169,7 +183,7 @@ def test_lost_members_are_replaced_and_the_cluster_is_monitored(boot):
         [found] = (it["id"] for it in json.loads(driftless("members --json"))["members"] if it["name"] == name)
         return found
 
-    with Writes(driftless):
+    with Writes(driftless), announced_warnings("replace-member.md", machines):
         lost.shell("sudo systemctl stop driftless ssh")
         first = find.replace("8e9e05c52164694d", member_id("n2"))
         admin.shell(SESSION, first, *INSTALL[:3])

@@ -5,7 +5,7 @@ import shutil
 
 import pytest
 
-from support import Failed, Writes, eventually, manual, need, released, run, steps
+from support import Failed, Writes, announced_warnings, eventually, manual, need, released, run, steps
 
 UNIT = """[Service]
 Type=notify
@@ -50,7 +50,7 @@ def test_etcd_is_migrated_and_rolled_back(boot):
         assert all("Go Version" in machine.shell("etcd --version") for machine in machines)
         writes.check()
 
-    with Writes(driftless) as writes:
+    with Writes(driftless) as writes, announced_warnings("migrate.md", machines):
         # The first member returns to etcd after each command of its migration.
         for count in 1, 2, 3:
             assert machines[0].is_interrupted(count, migrate) == (count < 3)
