@@ -332,7 +332,10 @@ fn mistakes_are_named_and_change_nothing() {
     cluster.exec(&["put", "app/key", "v"]);
     cluster.exec(&["del", "app/key"]);
 
-    assert!(cluster.exec(&revert("3", &["--apply"])).contains("the revision before the deletion"));
+    assert!(failed(&cluster.run(&revert("3", &["--apply"])), 4).contains("before the deletion"));
+    let two_keys = ["revert", "app/a", "app/z", "--to-revision=2"];
+    assert!(failed(&cluster.run(&[&two_keys[..], &["--apply"]].concat()), 2).contains("--range"));
+    assert!(cluster.exec(&[&two_keys[..], &["--range"]].concat()).contains("app/key"));
     assert!(
         failed(&cluster.run(&revert("4", &["--apply"])), 1).contains("only reached revision 3")
     );
@@ -349,6 +352,24 @@ fn mistakes_are_named_and_change_nothing() {
 
     of_other.push("--from-other-cluster");
     assert_eq!(cluster.json(&of_other)["created"], 1);
+}
+
+#[test]
+fn no_lock_changes_its_holder() {
+    let cluster = Cluster::of_one();
+    let store = Store::of(&cluster);
+    let [former, holder] = [store.grant(), store.grant()];
+    let lock_of = |lease: i64| format!("app/lock/{lease:x}");
+    store.put(lock_of(former), "", former);
+    store.put("app/service", "address", former);
+    let revision = store.read().0.to_string();
+    store.delete("app/", "app0");
+    store.put(lock_of(holder), "", holder);
+
+    let counts = cluster.json(&revert(&revision, &["--overwrite", "--delete-newer", "--apply"]));
+    assert_eq!((&counts["created"], &counts["locks"]), (&1.into(), &2.into()));
+    let keys: Vec<_> = store.read().1.into_keys().collect();
+    assert_eq!(keys, [lock_of(holder), "app/service".to_owned()]);
 }
 
 #[test]

@@ -36,8 +36,8 @@ const KNOWN_LEASES_MAX: usize = 10_000;
 #[derive(Args)]
 #[command(after_help = "\
 Without --apply, the command only lists what it would change. By default, it creates the keys that
-are missing, and leaves all others. It skips a key whose lease has ended, or that a client changes
-at the same time. If it is interrupted, repeat it.
+are missing, and leaves all others. It skips locks, a key whose lease has ended, and a key that a
+client changes at the same time. If it is interrupted, repeat it.
 
 `driftless history` shows the revision of a mistake. Revert to the revision before that one.
 
@@ -49,6 +49,9 @@ Examples:
 pub(crate) struct RevertArguments {
     #[command(flatten)]
     keys: KeyRange,
+    /// Confirm that KEY and RANGE_END are the bounds of a range
+    #[arg(long, requires = "range_end")]
+    range: bool,
     /// The last revision before the mistake
     #[arg(long, aliases = ["rev", "revision"], value_name = "REVISION", required_unless_present = "to_time")]
     #[arg(value_parser = clap::value_parser!(i64).range(1..))]
@@ -73,6 +76,12 @@ pub(crate) struct RevertArguments {
 }
 
 pub(super) async fn run(arguments: &RevertArguments) -> Result<(), Failure> {
+    if arguments.keys.has_end() && !arguments.range {
+        return Err(Failure::usage(
+            "two keys are the bounds of a range: add --range to revert all keys between them, or run the \
+             command once for each key",
+        ));
+    }
     arguments.keys.check_order()?;
     let cluster = arguments.connection.cluster()?;
     let header = current_header(&cluster, WHAT, &arguments.keys).await?;
@@ -109,6 +118,12 @@ pub(super) async fn run(arguments: &RevertArguments) -> Result<(), Failure> {
         return Err(Failure::new(
             "revert: put the keys that are too large yourself, or raise --max-request-bytes",
         ));
+    }
+    if tally.has_found_nothing() {
+        return Err(Failure::Absent(format!(
+            "revert: no such key existed at revision {revision}. Give the revision before the deletion, and \
+             --prefix for a prefix"
+        )));
     }
     Ok(())
 }

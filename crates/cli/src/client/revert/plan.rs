@@ -24,6 +24,8 @@ pub(super) enum Outcome {
     Same,
     KeptChanged,
     KeptNewer,
+    /// A released lock would block all clients, and a deleted one would have two holders.
+    Lock,
     LeaseEnded,
     LeaseForbidden,
     /// A client has changed it between the read and the write.
@@ -55,10 +57,11 @@ impl Scope {
     ) -> Result<Change, Outcome> {
         match (old, current) {
             (None, None) => Err(Outcome::Same),
-            (Some(old), None) => Ok(Change::Put { old, seen: 0 }),
             (Some(old), Some(now)) if old.value == now.value && old.lease == now.lease => {
                 Err(Outcome::Same)
             }
+            (old, now) if old.iter().chain(&now).any(is_lock) => Err(Outcome::Lock),
+            (Some(old), None) => Ok(Change::Put { old, seen: 0 }),
             (Some(old), Some(now)) if self.overwrite => {
                 Ok(Change::Put { old, seen: now.mod_revision })
             }
@@ -69,6 +72,11 @@ impl Scope {
             (None, Some(_)) => Err(Outcome::KeptNewer),
         }
     }
+}
+
+/// The locks and elections of etcd's clients name each key after its lease.
+fn is_lock(kv: &pb::KeyValue) -> bool {
+    kv.lease != 0 && kv.key.ends_with(format!("/{:x}", kv.lease).as_bytes())
 }
 
 impl Change {

@@ -6,13 +6,14 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// Each outcome with its field in JSON, and its text after a number of keys.
-const NAMES: [(Outcome, &str, &str); 10] = [
+const NAMES: [(Outcome, &str, &str); 11] = [
     (Outcome::Created, "created", "created"),
     (Outcome::Overwritten, "overwritten", "overwritten"),
     (Outcome::Deleted, "deleted", "deleted"),
     (Outcome::Same, "same", "already as they were"),
     (Outcome::KeptChanged, "kept_changed", "changed since, and kept (--overwrite reverts them)"),
     (Outcome::KeptNewer, "kept_newer", "created since, and kept (--delete-newer deletes them)"),
+    (Outcome::Lock, "locks", "skipped, because they belong to locks or elections"),
     (Outcome::LeaseEnded, "lease_ended", "skipped, because their lease has ended"),
     (
         Outcome::LeaseForbidden,
@@ -47,6 +48,11 @@ impl Tally {
         self.counts.contains_key(&outcome)
     }
 
+    /// Whether no key existed at the revision, and none is deleted. The arguments are then probably wrong.
+    pub(super) fn has_found_nothing(&self) -> bool {
+        self.counts.keys().all(|it| *it == Outcome::KeptNewer)
+    }
+
     pub(super) fn json(&self) -> Value {
         let mut object = json!({ "to_revision": self.revision, "applied": self.is_applied });
         for (outcome, field, _) in NAMES {
@@ -57,11 +63,8 @@ impl Tally {
 
     pub(super) fn text(&self) -> String {
         let revision = self.revision;
-        let had_no_keys = self.counts.keys().all(|it| matches!(it, Outcome::KeptNewer));
-        if had_no_keys {
-            return format!(
-                "No such key existed at revision {revision}. Give the revision before the deletion, and --prefix for a prefix.\n"
-            );
+        if self.counts.is_empty() {
+            return String::new();
         }
 
         let mut table = Table::without_headings();

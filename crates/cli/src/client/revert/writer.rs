@@ -60,8 +60,8 @@ async fn judge_refusal(
         }
         // etcd's API names these refusals only by their texts.
         _ if status.message().contains("space exceeded") => Err(Failure::new(format!(
-            "{refusal}\nRaise the quota or free the disk, and repeat the command. Do not compact before that, \
-             because a compaction removes the old keys."
+            "{refusal}\nFollow the advice of `driftless status`, and repeat the command. Raise the quota if \
+             necessary. Do not compact before that, because a compaction removes the old keys."
         ))),
         _ if ["too large", "larger than max"]
             .iter()
