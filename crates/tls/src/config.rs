@@ -115,6 +115,10 @@ impl Config {
         self.end.is_some_and(|end| end < seconds_since_1970(SystemTime::now()))
     }
 
+    pub(crate) fn differences_from_go(&self) -> Vec<String> {
+        self.material.authorities.get().map_or_else(Vec::new, |it| it.differences_from_go())
+    }
+
     /// The configuration for opening connections.
     pub(crate) fn client(&self, options: &TlsOptions) -> Result<Arc<ClientConfig>, LoadError> {
         if let Some(client) = self.client.get() {

@@ -46,7 +46,7 @@ pub use config::Validity;
 pub use error::{FileProblem, FileRole, LoadError};
 pub use failure::TlsFailure;
 pub use options::{AllowedNames, IdentityFiles, TlsOptions};
-pub use reload::Tls;
+pub use reload::{Tls, differences_from_go};
 #[cfg(feature = "self-signed")]
 pub use self_signed::{SelfSigned, self_signed};
 pub use stream::{Stream, TlsStream, common_name};

@@ -113,6 +113,11 @@ impl Tls {
     }
 }
 
+/// A sentence for each trusted authority of which Go, and so etcd, accepts more certificates.
+pub fn differences_from_go(tls: &Tls) -> Vec<String> {
+    tls.shared.config.read().differences_from_go()
+}
+
 impl fmt::Debug for Tls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Tls").field(&self.shared.options).finish()

@@ -90,6 +90,35 @@ fn the_preflight_names_only_the_users_that_lose_a_right() {
 }
 
 #[test]
+fn the_preflight_names_only_the_authorities_whose_certificates_are_refused() {
+    if !has_etcd() {
+        return;
+    }
+    let mut migration = Migration::new(1, false);
+    migration.use_tls();
+    migration.bootstrap();
+    let trusted = migration.cluster.home.path().join("ca");
+    let mut authorities = std::fs::read(&trusted).unwrap();
+    for options in [
+        "-subj /CN=short -newkey rsa:1024",
+        "-subj /CN=mail -newkey rsa:2048 -addext nameConstraints=permitted;email:example.com",
+        "-subj /CN=hosts -newkey rsa:2048 -addext nameConstraints=permitted;DNS:example.com",
+    ] {
+        let mut openssl = command("openssl");
+        openssl.args(["req", "-x509", "-nodes", "-keyout", "/dev/null"]).args(options.split(' '));
+        let Ok(output) = openssl.output() else {
+            return report_skipped("the authorities of the preflight need openssl");
+        };
+        authorities.extend(succeeded(&output).into_bytes());
+    }
+    std::fs::write(&trusted, authorities).unwrap();
+
+    let text = preflight(&migration, "n1", &[], true);
+    let named: Vec<_> = text.lines().filter(|line| line.contains("the trusted CA")).collect();
+    assert!(named.len() == 2 && text.contains("CN=short") && text.contains("CN=mail"), "{text}");
+}
+
+#[test]
 fn the_files_of_etcd_3_4_are_refused_by_name() {
     const OLD_ETCD: &str = "/usr/bin/etcd";
     let version = command(OLD_ETCD).arg("--version").output().map(|output| output.stdout);

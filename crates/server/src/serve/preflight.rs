@@ -12,6 +12,8 @@ use driftless::Tls;
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_data_dir::data_dir::{EtcdDir, Inventory, Stage};
 use driftless_takeover::{self as protocol, Files, Promise, Relation, View};
+use driftless_tls::differences_from_go;
+use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 /// etcd reuses the pages of its database, so a read beside it can fail although nothing is damaged.
@@ -62,7 +64,8 @@ impl Findings {
 pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     let mut findings = Findings { notes: config.warnings.clone(), ..Findings::default() };
     findings.notes.extend(changed_defaults(config));
-    let tls = findings.check(MemberTls::load_existing(config));
+    let tls = findings.check(MemberTls::load_existing(config)).flatten();
+    findings.notes.extend(tls.iter().flat_map(stricter_authorities));
     findings.check(config.auth.load().map_err(ServeError::Config));
     let directory = match directory_of_etcd(config) {
         Ok(directory) => directory,
@@ -126,7 +129,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     if files.members.len() > 1 && config.listen_client_urls.iter().any(Endpoint::is_tls) {
         findings.notes.push(FORWARDED_CERTIFICATES.to_owned());
     }
-    if let Some(tls) = tls.flatten() {
+    if let Some(tls) = tls {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let Some(runtime) = findings.check(runtime.map_err(ServeError::System)) else {
             return findings;
@@ -161,6 +164,12 @@ fn changed_defaults(config: &MemberConfig) -> Vec<String> {
          deletion of more than about 100,000 keys or 64 MiB can cancel their watches (docs/operators/limits.md)",
     );
     notes.into_iter().map(str::to_owned).collect()
+}
+
+/// The differences of docs/operators/etcd.md that concern the CAs of this member.
+fn stricter_authorities(tls: &MemberTls) -> BTreeSet<String> {
+    let differences = tls.clients.iter().chain([&tls.peers]).flat_map(differences_from_go);
+    differences.map(|it| format!("{it}: issue them again (docs/operators/tls.md)")).collect()
 }
 
 /// The differences of docs/operators/etcd.md that concern the users of this cluster.

@@ -40,6 +40,15 @@ impl Authorities {
         Some(())
     }
 
+    /// A sentence for each authority of which Go accepts more certificates.
+    pub(crate) fn differences_from_go(&self) -> Vec<String> {
+        let describe = |authority: Certificate<'_>| {
+            let difference = rules::difference_from_go(&authority)?;
+            Some(format!("the trusted CA `{}` {difference}", authority.0.subject()))
+        };
+        self.certificates.iter().filter_map(|der| describe(Certificate::parse(der)?)).collect()
+    }
+
     pub(crate) fn certificates(&self) -> &[CertificateDer<'static>] {
         &self.certificates
     }

@@ -79,6 +79,23 @@ fn check_at(
     if depth < untrusted.len() { check_policies(untrusted, depth) } else { Ok(()) }
 }
 
+/// Why certificates of this trusted authority can be refused although Go accepts them.
+pub(super) fn difference_from_go(authority: &Certificate<'_>) -> Option<&'static str> {
+    let is_evaluated = |name| matches!(name, &GeneralName::DNSName(_) | &GeneralName::IPAddress(_));
+    let constrains_other_names = extensions(authority).any(|extension| {
+        matches!(extension, ParsedExtension::NameConstraints(it) if !bases(it).all(is_evaluated))
+    });
+    if authority.has_short_key() {
+        Some("has an RSA key of fewer than 2048 bits, so its certificates are refused")
+    } else if constrains_other_names {
+        Some(
+            "constrains other names than DNS and IP, so its certificates with such names are refused",
+        )
+    } else {
+        None
+    }
+}
+
 /// Whether Go parses a certificate (sections 4.1.2.2 and 4.2).
 pub(super) fn is_well_formed(certificate: &Certificate<'_>) -> bool {
     let is_valid = |extension: &X509Extension<'_>| match extension.parsed_extension() {
