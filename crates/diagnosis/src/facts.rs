@@ -147,6 +147,8 @@ pub struct Link {
 pub enum Refused {
     /// The TLS handshake fails.
     Tls,
+    /// The peer uses TLS, but its URL does not say so.
+    PeerExpectsTls,
     /// The peer has another data directory than before.
     PeerHasNewDisk,
     /// The peer has an older copy of its data directory.

@@ -155,25 +155,24 @@ fn listen_error(
     }
 }
 
-const RETURN_TO_CLUSTER: &str = " (to return, run `driftless data set-aside`, and start this member with --replace-lost-disk, \
-     --initial-cluster-state existing and all members in --initial-cluster; see docs/operators/recovery.md)";
+/// The remedy for lost data that needs no option on the other members.
+const REPLACE: &str = "keep the others running and replace this one: run `driftless member replace`, then \
+     `driftless data set-aside` here, and start it with the options that the first command prints; see \
+     docs/guides/replace-member.md";
 
-fn recovery_hint(failure: &NodeFailure) -> &'static str {
-    match failure {
-        NodeFailure::Stopped(
-            StopReason::UnknownIncarnation { .. } | StopReason::OlderDisk { .. },
-        ) => {
+fn recovery_hint(failure: &NodeFailure) -> String {
+    let NodeFailure::Stopped(reason) = failure else { return String::new() };
+    match reason {
+        StopReason::UnknownIncarnation { .. } | StopReason::OlderDisk { .. } => format!(
             " (if all members were restored, see docs/guides/backup.md#copies-of-all-volumes. If the \
-             others have their current data, and no other process runs as this member, keep the others \
-             running and replace this one: run `driftless member replace`, then `driftless data \
-             set-aside` here, and start it with the options that the first command prints; see \
-             docs/guides/replace-member.md)"
+             others have their current data, and no other process runs as this member, {REPLACE})"
+        ),
+        StopReason::SecondCluster { .. } => format!(" (to return, {REPLACE})"),
+        StopReason::SnapshotUnusable(_) => format!(" (if the others have a leader, {REPLACE})"),
+        StopReason::LeaderLacksCommitted { .. } => {
+            " (stop all members, and see docs/guides/backup.md#copies-of-all-volumes)".to_owned()
         }
-        NodeFailure::Stopped(StopReason::SecondCluster { .. }) => RETURN_TO_CLUSTER,
-        NodeFailure::Stopped(StopReason::LeaderLacksCommitted { .. }) => {
-            " (stop all members, and see docs/guides/backup.md#copies-of-all-volumes)"
-        }
-        _ => "",
+        _ => String::new(),
     }
 }
 
@@ -186,7 +185,10 @@ fn start_error(error: &StartError, f: &mut fmt::Formatter<'_>) -> fmt::Result {
              it, or choose another --data-dir",
             directory.display()
         ),
-        StartError::SecondCluster { .. } => write!(f, "{error}{RETURN_TO_CLUSTER}"),
+        StartError::SecondCluster { .. } => write!(f, "{error} (to return, {REPLACE})"),
+        StartError::Data { error: OpenError::Damaged(_), .. } => {
+            write!(f, "{error}. If the others have a leader, {REPLACE}")
+        }
         error => write!(f, "{error}"),
     }
 }

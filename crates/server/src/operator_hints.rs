@@ -20,10 +20,10 @@ const ENABLE_READMISSION: &str = "a member with a different data directory than 
 /// For a member that is outvoted by another cluster. No other member gets a hint that discards data.
 const JOIN_THEIR_CLUSTER: &str = "if that majority was handed back to etcd and migrated again, stop this member, \
                                   run `driftless hand-back` on it, and start it again. Otherwise, \
-                                  to continue with the data of that majority, run `driftless \
-                                  data set-aside` here, and start this member with \
-                                  --initial-cluster-state existing. If their cluster already had \
-                                  this member, see \"A member that lost its disk\" in docs/operators/recovery.md";
+                                  to continue with the data of that majority, stop this member, and run `driftless \
+                                  member replace` on their cluster. Then run `driftless data set-aside` here, \
+                                  and start this member with the options that the first command prints \
+                                  (docs/guides/replace-member.md)";
 
 /// For members of two clusters, as long as it is unknown which one is wrong.
 const FIND_WRONG_SIDE: &str = "members of two clusters are configured as peers: check their \

@@ -252,10 +252,10 @@ fn an_added_member_recovers_from_a_lost_disk() {
     std::fs::remove_dir_all(&directory).unwrap();
     copy(&older, &directory);
     let text = cluster.refused("n3", "existing", &all);
-    assert!(text.contains("older copy") && text.contains("--replace-lost-disk"), "{text}");
+    assert!(text.contains("older copy") && text.contains("member replace"), "{text}");
     std::fs::remove_dir_all(&directory).unwrap();
     let text = cluster.refused("n3", "existing", &all);
-    assert!(text.contains("lost or replaced") && text.contains("--replace-lost-disk"), "{text}");
+    assert!(text.contains("lost or replaced") && text.contains("member replace"), "{text}");
 
     std::fs::remove_dir_all(&directory).unwrap();
     cluster.start("n3", "existing", &all, &["--replace-lost-disk"]);
@@ -298,7 +298,7 @@ fn an_old_copy_of_a_disk_is_refused() {
     // would form a majority that lacks acknowledged writes.
     for _ in 0..3 {
         let text = cluster.refused(copied, "new", &all);
-        assert!(text.contains("older copy") && text.contains("--replace-lost-disk"), "{text}");
+        assert!(text.contains("older copy") && text.contains("member replace"), "{text}");
     }
     cluster.start(stopped, "new", &all, &[]);
     cluster.expect_ready(stopped);

@@ -295,7 +295,8 @@ impl LinkReport<'_> {
         has_stopped_reporting && still_sends && unprobed_ms > 2 * PROBED_MS
     }
 
-    /// Followers need each other only in an election. Until then, only unanswered probes show a cut.
+    /// Followers need each other only in an election. Until then, only unanswered probes show a cut. A refusal
+    /// is an answer.
     fn lacks_probes_between_followers(&self) -> bool {
         let follows = |facts: &Facts| facts.role == "follower" && facts.leader.is_some();
         follows(self.facts)
@@ -304,6 +305,7 @@ impl LinkReport<'_> {
                 .fresh()
                 .is_some_and(|peer| follows(peer) && peer.uptime_s * 1000 > 2 * PROBED_MS)
             && self.link.probed_ms.is_some_and(|ms| ms > 2 * PROBED_MS)
+            && self.link.refused.is_none()
     }
 }
 

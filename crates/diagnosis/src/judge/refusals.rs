@@ -6,6 +6,9 @@ use crate::{Cause, Contact, Link, Member, Problem, Refused};
 const FIX_CERTIFICATES: &str = "The server logs name the error. Correct the peer certificates or the CA \
                                 file; the members load them without a restart.";
 
+const REPLACE: &str = "run `driftless member replace` and `driftless data set-aside`, as \
+                       docs/guides/replace-member.md shows";
+
 /// A link, with the members at its ends.
 struct Path<'a> {
     from: &'a Member,
@@ -45,6 +48,11 @@ impl<'a> Case<'a> {
         let Path { from, to, link } = failing.first()?;
         Some(match link.refused? {
             Refused::Tls => fails_handshakes(member),
+            Refused::PeerExpectsTls => refused(
+                to,
+                "its peer port uses TLS, but its peer URL begins with http://",
+                "Give it a URL with https://, with `driftless member update`.",
+            ),
             Refused::PeerHasNewDisk => awaits_readmission(to),
             Refused::OwnDiskIsNew => awaits_readmission(from),
             Refused::PeerHasOlderDisk => has_older_disk(to),
@@ -72,12 +80,13 @@ impl<'a> Case<'a> {
     }
 }
 
-/// Whether `member` has a link that it could not open again after a restart.
+/// Whether `member` has a link with a voter that it could not open again after a restart.
 pub(super) fn cannot_reconnect(members: &[Member], member: &Member) -> bool {
-    members.iter().any(|from| {
+    let is_last = |from: &Member, to: &Member| {
         let mut links = from.fresh().into_iter().flat_map(|facts| &facts.links);
-        links.any(|link| is_last_connection(link) && (from.id == member.id || link.to == member.id))
-    })
+        links.any(|link| link.to == to.id && is_last_connection(link))
+    };
+    members.iter().any(|other| other.votes && (is_last(member, other) || is_last(other, member)))
 }
 
 fn is_last_connection(link: &Link) -> bool {
@@ -93,15 +102,18 @@ fn fails_handshakes(member: &Member) -> Problem {
 fn awaits_readmission(member: &Member) -> Problem {
     let name = member.label();
     let text = format!("{name} has a new data directory, and is waiting to be re-admitted.");
-    let remedy = "A leader with --readmit-lost-disks does that within seconds. Otherwise, stop this \
-                  member, and run `driftless member replace`.";
-    Problem::new(Cause::Readmission, Some(name), text, remedy.to_owned())
+    let remedy = format!(
+        "A leader with --readmit-lost-disks does that within seconds. Otherwise, stop this member, and \
+         {REPLACE}."
+    );
+    Problem::new(Cause::Readmission, Some(name), text, remedy)
 }
 
 fn has_older_disk(member: &Member) -> Problem {
-    let remedy = "Keep that directory, and stop the member. Start it with its latest data, or run \
-                  `driftless member replace`.";
-    refused(member, "its data directory is an older copy", remedy)
+    let remedy = format!(
+        "Keep that directory, and stop the member. Start it with its latest data, or {REPLACE}."
+    );
+    refused(member, "its data directory is an older copy", &remedy)
 }
 
 fn refused(member: &Member, reason: &str, remedy: &str) -> Problem {

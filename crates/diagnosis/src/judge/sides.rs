@@ -94,9 +94,11 @@ impl Case<'_> {
     pub(super) fn division(&self) -> Option<String> {
         let [etcd, ours] = [Program::Etcd, Program::Driftless].map(|it| self.voters_with(it));
         let needed = majority(self.members);
+        let waits = self.voters_with(Program::Waiting) > 0;
+        let waiting = if waits { " A member that waits counts for neither." } else { "" };
         (self.has_sides() && etcd.max(ours) < needed).then(|| {
             format!(
-                "A majority needs {needed} voters, but etcd has {etcd} and Driftless has {ours}."
+                "A majority needs {needed} voters, but etcd has {etcd} and Driftless has {ours}.{waiting}"
             )
         })
     }

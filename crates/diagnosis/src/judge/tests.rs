@@ -560,4 +560,31 @@ fn a_member_that_could_not_reconnect_must_not_stop() {
     assert_eq!((verdict.state, &verdict.problems[0].cause), (State::Degraded, &Cause::Certificate));
     let allowed: Vec<bool> = all.iter().map(|member| may_stop(&all, member).is_ok()).collect();
     assert_eq!(allowed, [true, false, false]);
+
+    all[2].votes = false;
+    assert!(!super::refusals::cannot_reconnect(&all, &all[1]));
+    assert!(super::refusals::cannot_reconnect(&all, &all[2]));
+}
+
+#[test]
+fn refused_probes_between_followers_are_no_cut() {
+    let after_a_minute = |refused| {
+        verdict(|all| {
+            let link = link(all, 2, 3);
+            (link.probed_ms, link.refused) = (Some(60_000), refused);
+        })
+    };
+    assert!(after_a_minute(None).contains("cut-off"));
+    assert!(!after_a_minute(Some(Refused::Tls)).contains("cut-off"));
+}
+
+#[test]
+fn a_member_that_changes_to_tls_is_not_blamed_for_its_certificate() {
+    let found = verdict(|all| {
+        for other in 1..=2 {
+            refuse(all, other, 3, Refused::PeerExpectsTls);
+        }
+        all[2].facts = None;
+    });
+    assert_eq!(found, "degraded 0 refused:n3");
 }

@@ -43,6 +43,8 @@ impl PeerContact {
 pub enum LinkRefusal {
     /// The TLS handshake fails.
     Tls,
+    /// The peer uses TLS, but its address does not say so.
+    PeerExpectsTls,
     /// This member refuses the peer.
     OfPeer(HelloRefusal),
     /// The peer refuses this member.

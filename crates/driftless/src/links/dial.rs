@@ -127,10 +127,8 @@ pub(super) async fn dial(context: Arc<LinkContext>, peer: NodeId, address: Strin
                 contact.failed(DialFailure::of(&error), super::contact::is_rejection(&error));
                 if error.kind() == io::ErrorKind::InvalidData {
                     contact.set_refusal(Some(LinkRefusal::Tls));
-                    dial_log.failed(&error, log::Level::Warn);
-                } else {
-                    dial_log.failed(&error, log::Level::Info);
                 }
+                dial_log.failed(&error, error.kind());
             }
         }
 
@@ -166,8 +164,12 @@ fn count_end(context: &LinkContext, contact: &ContactMeter, peer: NodeId, report
         LinkEnd::HandshakeTimeout | LinkEnd::Stalled => contact.failed(DialFailure::Silent, false),
         _ => contact.failed(DialFailure::Other, report.duration < STABLE_LINK_MIN),
     }
-    if matches!(report.end, LinkEnd::Refused(_) | LinkEnd::Malformed(DecodeError::Tls)) {
-        contact.set_refusal(Some(LinkRefusal::Tls));
+    match report.end {
+        LinkEnd::Refused(_) => contact.set_refusal(Some(LinkRefusal::Tls)),
+        LinkEnd::Malformed(DecodeError::Tls) => {
+            contact.set_refusal(Some(LinkRefusal::PeerExpectsTls));
+        }
+        _ => {}
     }
     if !matches!(report.end, LinkEnd::ByNode) {
         context.counters.peer_failed(peer);
@@ -183,15 +185,21 @@ struct DialLog<'a> {
     peer: NodeId,
     address: &'a str,
     was_ever_reached: bool,
-    /// The level at which a failed attempt was logged since the last link.
-    logged_failure: Option<log::Level>,
+    /// The kinds of failed attempts that were logged since the last link.
+    logged_kinds: Vec<io::ErrorKind>,
     /// Whether an unexpected end was logged since the last stable link.
     has_logged_end: bool,
 }
 
 impl<'a> DialLog<'a> {
     fn new(peer: NodeId, address: &'a str) -> Self {
-        Self { peer, address, was_ever_reached: false, logged_failure: None, has_logged_end: false }
+        Self {
+            peer,
+            address,
+            was_ever_reached: false,
+            logged_kinds: Vec::new(),
+            has_logged_end: false,
+        }
     }
 
     fn connected(&self) {
@@ -203,10 +211,10 @@ impl<'a> DialLog<'a> {
         // etcd answers in both ways during a migration. The verdict names the program.
         match &report.end {
             LinkEnd::Malformed(answer @ DecodeError::Http) => {
-                return self.failed(answer, log::Level::Info);
+                return self.failed(answer, io::ErrorKind::Unsupported);
             }
-            LinkEnd::HandshakeTimeout => return self.failed(&report.end, log::Level::Info),
-            _ => self.logged_failure = None,
+            LinkEnd::HandshakeTimeout => return self.failed(&report.end, io::ErrorKind::TimedOut),
+            _ => self.logged_kinds.clear(),
         }
 
         let is_news = !self.has_logged_end && !report.end.is_expected();
@@ -223,9 +231,14 @@ impl<'a> DialLog<'a> {
         self.was_ever_reached |= report.hello_received;
     }
 
-    fn failed(&mut self, error: &dyn Display, level: log::Level) {
-        let is_repeated = self.logged_failure.replace(level) == Some(level);
-        let level = if is_repeated { log::Level::Debug } else { level };
+    fn failed(&mut self, error: &dyn Display, kind: io::ErrorKind) {
+        let level = if self.logged_kinds.contains(&kind) {
+            log::Level::Debug
+        } else {
+            self.logged_kinds.push(kind);
+            // Only a refused certificate needs an operator.
+            if kind == io::ErrorKind::InvalidData { log::Level::Warn } else { log::Level::Info }
+        };
         let Self { peer, address, .. } = self;
         let yet = if self.was_ever_reached { "" } else { " yet" };
         log::log!(

@@ -96,8 +96,8 @@ impl fmt::Display for StopReason {
                 f,
                 "member {peer} knows this member with another data directory, which was lost or \
                  replaced; without the votes and entries in it, this member could cause the loss \
-                 of acknowledged writes: restore the old data directory, or restart this member \
-                 with an empty one, as a replacement for a lost disk"
+                 of acknowledged writes: restore the old data directory, or follow the \
+                 procedure for a lost disk"
             ),
             Self::OlderDisk { peer } => write!(
                 f,

@@ -154,9 +154,10 @@ impl<B: Backend> Diagnosis<B> {
 /// `None` if the refusal is transient, or if the verdict learns of it as the program at that address.
 fn refused(refusal: LinkRefusal) -> Option<Refused> {
     use HelloRefusal::{Incarnation, NotAMember, NotMe, OlderDisk, Removed};
-    use LinkRefusal::{ByPeer, OfPeer, Tls};
+    use LinkRefusal::{ByPeer, OfPeer, PeerExpectsTls, Tls};
     match refusal {
         Tls => Some(Refused::Tls),
+        PeerExpectsTls => Some(Refused::PeerExpectsTls),
         OfPeer(Incarnation) => Some(Refused::PeerHasNewDisk),
         OfPeer(OlderDisk) => Some(Refused::PeerHasOlderDisk),
         ByPeer(Incarnation) => Some(Refused::OwnDiskIsNew),
