@@ -167,6 +167,8 @@ describe("the page", { skip }, () => {
     await browser.open(simulation.address);
     const events = await visitor.see(`steps.map(({ event }) => event.kind ?? event.type).join()`);
     assert.match(events, /\bfault\b.*\belected\b/);
+    const isCut = "(it) => it.offsetWidth > it.parentElement.clientWidth";
+    assert.ok(!(await browser.evaluate(`[...document.querySelectorAll(".cell .command")].some(${isCut})`)));
     simulation.stop();
     await visitor.load("");
   });
