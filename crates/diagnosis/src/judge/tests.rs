@@ -529,7 +529,9 @@ fn a_refusal_has_the_same_name_for_every_observer() {
         assert_eq!(at_leader, expected);
         let at_client = verdict(|all| {
             both_sides(all);
-            all.iter_mut().for_each(|member| member.contact = Contact::Connected);
+            for member in all {
+                member.contact = Contact::Connected;
+            }
         });
         assert_eq!(at_client, expected);
         let at_refused = verdict(|all| {

@@ -75,7 +75,7 @@ impl SimRecorder {
         let follows_fault = self.last_fault.is_some_and(|at| self.observed - at <= FAULT_AGE_MAX);
         match what {
             Observation::Event { kind: EventKind::Fault, .. } => {
-                self.last_fault = Some(self.observed)
+                self.last_fault = Some(self.observed);
             }
             Observation::Step { notes, .. }
                 if self.part == RecordedPart::Failover && follows_fault =>
