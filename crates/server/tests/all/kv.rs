@@ -2,7 +2,7 @@
 //! cover the server's part.
 
 use crate::support::{
-    CLUSTER, MEMBER, put_command, put_request, range_request, start, start_with, text,
+    CLUSTER, MEMBER, Server, put_command, put_request, range_request, start, start_with, text,
 };
 use bytes::Bytes;
 use driftless::RequestError;
@@ -33,7 +33,8 @@ async fn the_refusal_of_a_deep_transaction_names_the_limit() {
     let around = |inner| pb::TxnRequest { success: vec![op(inner)], ..pb::TxnRequest::default() };
     let innermost = around(Op::RequestPut(put_request("k", "v")));
     let deepest = (1..50).fold(innermost, |txn, _| around(Op::RequestTxn(txn)));
-    server.kv().txn(deepest.clone()).await.unwrap();
+    // The response is one level too deep for the parser of this client.
+    send_raw_txn(&server, prost::Message::encode_to_vec(&deepest)).await.unwrap();
 
     let refused = server.kv().txn(around(Op::RequestTxn(deepest))).await.unwrap_err();
     assert_eq!(refused.code(), Code::InvalidArgument);
@@ -322,13 +323,17 @@ async fn excessive_nesting_is_refused() {
         txn.extend_from_slice(&op);
         message = txn;
     }
+    let status = send_raw_txn(&server, message).await.unwrap_err();
+    assert_eq!(status.code(), Code::InvalidArgument, "{status:?}");
+    server.put("k", "v").await;
+}
+
+async fn send_raw_txn(server: &Server, message: Vec<u8>) -> Result<(), tonic::Status> {
     let mut grpc = tonic::client::Grpc::new(server.channel.clone());
     grpc.ready().await.unwrap();
     let request = tonic::Request::new(Bytes::from(message));
     let path = "/etcdserverpb.KV/Txn".parse().unwrap();
-    let status = grpc.unary(request, path, RawCodec).await.unwrap_err();
-    assert_eq!(status.code(), Code::Internal, "{status:?}");
-    server.put("k", "v").await;
+    grpc.unary(request, path, RawCodec).await.map(drop)
 }
 
 fn varint(out: &mut Vec<u8>, mut value: usize) {
