@@ -15,13 +15,25 @@ const PATIENT: [&str; 1] = ["--election-timeout=5000"];
 const OF_THE_MACHINE: [&str; 3] = ["did not run for", "slow ", "the disk"];
 
 #[track_caller]
-fn has_not_warned(process: &mut Process) {
+pub(crate) fn has_not_warned(process: &mut Process) {
     process.read_available();
     let is_warning = |line: &&String| {
         line.split(' ').nth(1) == Some("warn") && !OF_THE_MACHINE.iter().any(|it| line.contains(it))
     };
     let warnings: Vec<_> = process.output.iter().filter(is_warning).collect();
     assert!(warnings.is_empty(), "{warnings:#?}");
+}
+
+pub(crate) fn patient_cluster() -> Cluster {
+    let mut cluster = Cluster::of(3);
+    let all = cluster.initial_cluster(3);
+    for name in NAMES {
+        cluster.start(name, "new", &all, &PATIENT);
+    }
+    for name in NAMES {
+        cluster.expect_ready(name);
+    }
+    cluster
 }
 
 /// The causes of the verdict at this member's page, each with its member.
@@ -39,15 +51,7 @@ fn problems_at(endpoint: &str) -> Option<Vec<String>> {
 
 #[test]
 fn a_rolling_restart_logs_no_warning_and_shows_no_cut() {
-    let mut cluster = Cluster::of(3);
-    let all = cluster.initial_cluster(3);
-    for name in NAMES {
-        cluster.start(name, "new", &all, &PATIENT);
-    }
-    for name in NAMES {
-        cluster.expect_ready(name);
-    }
-
+    let mut cluster = patient_cluster();
     let endpoints = NAMES.map(|name| cluster.endpoint(name));
     let client = Client { endpoints: endpoints.join(",") };
     for name in NAMES {

@@ -3,6 +3,7 @@
 use crate::common::cluster::Cluster;
 use crate::common::{DRIFTLESS, command, eventually, failed, succeeded};
 use crate::continuous_backup::{start_backup, wait_for};
+use crate::planned::{has_not_warned, patient_cluster};
 use bytes::Bytes;
 use driftless_api as pb;
 use driftless_api::client::{KvClient, LeaseClient};
@@ -189,7 +190,7 @@ fn follow_guide(cluster: &Cluster, heading: &str, revision: i64) -> String {
 #[test]
 fn the_guide_undoes_a_deletion_and_loses_no_write_of_a_client() {
     const KEYS: usize = 3000;
-    let cluster = Cluster::of_three();
+    let mut cluster = patient_cluster();
     let directory = cluster.home.path().join("backup");
     let _backup = start_backup(&cluster, &directory, "1h");
     let store = Store::of(&cluster);
@@ -224,6 +225,9 @@ fn the_guide_undoes_a_deletion_and_loses_no_write_of_a_client() {
         assert_eq!(keys.len(), KEYS);
         assert!(!written.is_empty() && written.iter().all(|key| keys[key.as_bytes()].0 == "new"));
         assert_eq!(keys.values().filter(|(value, _)| value == "old").count(), KEYS - written.len());
+    }
+    for name in ["n1", "n2", "n3"] {
+        has_not_warned(cluster.process(name));
     }
 }
 
