@@ -5,7 +5,7 @@ use driftless_etcd_files::bbolt::Database;
 use driftless_etcd_files::schema::{
     self, KeyValue, RawAuth, RevisionKey, SchemaError, versions_with_offsets,
 };
-use driftless_etcd_files::snapshot::{Integrity, verify};
+use driftless_etcd_files::snapshot::{Integrity, has_checksum, verify_during};
 use driftless_kv::auth::AuthTable;
 use driftless_kv::{BuildError, Version};
 use std::fs::File;
@@ -23,12 +23,24 @@ pub(crate) struct DatabaseFile {
 impl DatabaseFile {
     /// Opens a snapshot file, and verifies its checksum.
     pub(crate) fn verified(path: &Path) -> Result<Self, BackupError> {
+        Self::verified_during(path, Ok)
+    }
+
+    /// Passes a snapshot file to `read` while its checksum is verified. Damage takes precedence over the result.
+    pub(crate) fn verified_during<T>(
+        path: &Path,
+        read: impl FnOnce(Self) -> Result<T, BackupError>,
+    ) -> Result<T, BackupError> {
         let failed = |error| BackupError::Io { path: path.to_owned(), error };
         let file = File::open(path).map_err(failed)?;
-        match verify(&file).map_err(failed)? {
-            Integrity::Verified => Self::of_file(path, file),
-            Integrity::Damaged => Err(BackupError::Damaged(path.to_owned())),
-            Integrity::NoChecksum => Err(BackupError::NoChecksum(path.to_owned())),
+        if !has_checksum(&file).map_err(failed)? {
+            return Err(BackupError::NoChecksum(path.to_owned()));
+        }
+
+        let checked = file.try_clone().map_err(failed)?;
+        match verify_during(&checked, || read(Self::of_file(path, file)?)).map_err(failed)? {
+            (Integrity::Verified, result) => result,
+            _ => Err(BackupError::Damaged(path.to_owned())),
         }
     }
 

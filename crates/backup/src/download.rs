@@ -5,7 +5,7 @@ use crate::copy_error::CopyError;
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, MaintenanceClient};
 use driftless_client::{Candidates, Cluster, Error, NoAnswer, is_unanswered};
-use driftless_etcd_files::snapshot::{Integrity, verify};
+use driftless_etcd_files::snapshot::{Integrity, verify_during};
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -162,8 +162,10 @@ async fn receive_from(channel: ClientChannel, path: &Path) -> Result<u64, Receiv
         file.write_all(&response.blob)?;
     }
     // This takes long for a large file, and `driftless backup` has other work.
-    let verified = spawn_blocking(move || file.sync_all().and_then(|()| verify(&file)));
-    match verified.await.map_err(io::Error::other)?? {
+    let verified = spawn_blocking(move || verify_during(&file, || file.sync_all()));
+    let (integrity, synced) = verified.await.map_err(io::Error::other)??;
+    synced?;
+    match integrity {
         Integrity::Verified => Ok(bytes),
         Integrity::Damaged | Integrity::NoChecksum => {
             Err(Status::unavailable("the received snapshot does not match its checksum").into())

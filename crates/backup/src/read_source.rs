@@ -42,9 +42,13 @@ impl Backup {
         {
             return Ok(backup);
         }
-        let open =
-            if options.skip_hash_check { DatabaseFile::unverified } else { DatabaseFile::verified };
-        Loader::new(&open(path)?, values_directory)?.finish(options.bump_revision)
+        let load = |file| Loader::new(&file, values_directory);
+        let loader = if options.skip_hash_check {
+            load(DatabaseFile::unverified(path)?)
+        } else {
+            DatabaseFile::verified_during(path, load)
+        };
+        loader?.finish(options.bump_revision)
     }
 
     /// Reads the file in which a member has kept a state that differed. `None` for other files.

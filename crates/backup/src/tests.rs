@@ -19,6 +19,7 @@ use driftless_kv::{Command, PutRequest, RangeRequest, Store, StoreBuilder, Versi
 use prost::Message;
 use prost::encoding::{WireType, encode_key, encode_varint};
 use std::ops::ControlFlow;
+use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
 /// A value in the format of bcrypt.
@@ -123,6 +124,27 @@ fn a_snapshot_keeps_users_and_roles() {
     };
     assert!(read(Some("app"), "app/1") && read(Some("root"), "other"));
     assert!(!read(Some("app"), "other") && !read(None, "app/1"));
+}
+
+/// The content is read while the checksum is computed.
+#[test]
+fn any_changed_byte_of_a_snapshot_is_reported_as_damage() {
+    let member = pb::Member { id: 1, name: "n1".into(), ..pb::Member::default() };
+    let (members, token_seed) = (vec![member], OLD_KEY);
+    let cluster = ClusterData { cluster_id: 5, members, applied_index: 9, term: 2, token_seed };
+    let whole = snapshot(&store_with_users(Some(HASH)), &cluster);
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let mut random = fastrand::Rng::with_seed(1);
+
+    // Most bytes of the pages are unused zeros.
+    let is_near_content = |at: &usize| whole[*at..].iter().take(8).any(|byte| *byte != 0);
+    for at in (0..whole.len()).filter(is_near_content) {
+        let mut changed = whole.clone();
+        changed[at] ^= random.u8(1..);
+        file.as_file().write_all_at(&changed, 0).unwrap();
+        let loaded = Backup::of_snapshot(file.path(), &LoadOptions::default());
+        assert!(matches!(loaded, Err(BackupError::Damaged(_))), "byte {at}");
+    }
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::bbolt::{Database, Entry, ReadAt};
 use crate::schema::{KEY, KeyValue, RevisionKey, SchemaError};
 use sha2::{Digest as _, Sha256};
 use std::collections::HashSet;
-use std::io;
+use std::{io, panic, thread};
 
 /// The length of the checksum at the end.
 pub const CHECKSUM_BYTES: usize = 32;
@@ -42,14 +42,31 @@ pub enum Integrity {
     NoChecksum,
 }
 
+/// Whether a file ends with a checksum. This reads nothing.
+pub fn has_checksum(file: &impl ReadAt) -> io::Result<bool> {
+    Ok(file.bytes_len()? % SECTOR_BYTES == CHECKSUM_BYTES as u64)
+}
+
+/// Verifies the checksum at the end of a snapshot file on another thread, while this one does `work`. So `work`
+/// may meet damage, and its result counts only if the file has none.
+pub fn verify_during<T>(
+    file: &(impl ReadAt + Sync),
+    work: impl FnOnce() -> T,
+) -> io::Result<(Integrity, T)> {
+    thread::scope(|scope| {
+        let verifier = thread::Builder::new().spawn_scoped(scope, || verify(file))?;
+        let result = work();
+        Ok((verifier.join().unwrap_or_else(|cause| panic::resume_unwind(cause))?, result))
+    })
+}
+
 /// Verifies the checksum at the end of a snapshot file.
 pub fn verify(file: &impl ReadAt) -> io::Result<Integrity> {
     const PIECE_BYTES: u64 = 1 << 18;
-    let len = file.bytes_len()?;
-    if len % SECTOR_BYTES != CHECKSUM_BYTES as u64 {
+    if !has_checksum(file)? {
         return Ok(Integrity::NoChecksum);
     }
-    let end = len - CHECKSUM_BYTES as u64;
+    let end = file.bytes_len()? - CHECKSUM_BYTES as u64;
     let mut checksum = Checksum::default();
     let mut piece = vec![0; PIECE_BYTES as usize];
     let mut offset = 0;

@@ -4,7 +4,7 @@ use crate::failure::{Context as _, Failure};
 use crate::output::{Table, human_bytes, print, print_json};
 use clap::Args;
 use driftless_etcd_files::bbolt::Database;
-use driftless_etcd_files::snapshot::{Integrity, status, verify};
+use driftless_etcd_files::snapshot::{Integrity, status, verify_during};
 use serde_json::json;
 use std::fs::File;
 use std::path::PathBuf;
@@ -28,12 +28,14 @@ pub(crate) struct StatusArguments {
 pub(super) fn run(arguments: &StatusArguments) -> Result<(), Failure> {
     let path = arguments.file.display();
     let file = File::open(&arguments.file).context(format!("cannot read {path}"))?;
-    let integrity = verify(&file).context(format!("cannot read {path}"))?;
+    let checked = file.try_clone().context(format!("cannot read {path}"))?;
+    let read = || status(&Database::open(file).context(&path)?).context(&path);
+    let (integrity, found) =
+        verify_during(&checked, read).context(format!("cannot read {path}"))?;
     if integrity == Integrity::Damaged {
         return Err(Failure::new(format!("{path} is damaged: it does not match its checksum")));
     }
-    let database = Database::open(file).context(&path)?;
-    let found = status(&database).context(&path)?;
+    let found = found?;
     let has_checksum = integrity == Integrity::Verified;
     if arguments.json {
         return print_json(&json!({
