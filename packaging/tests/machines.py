@@ -1,17 +1,14 @@
 """An empty Debian machine: systemd in a container, with sshd and a user who may use sudo."""
 
 import os
-import re
 import shutil
 import signal
 import subprocess
 from pathlib import Path
 
-from support import TARGET, Failed, Network, eventually, run
+from support import TARGET, WARNING, Failed, Network, eventually, run
 
 USER = "ann"
-# Under the name etcd, the program logs JSON.
-WARNING = re.compile(r'^\S+ (warn|error) |"level":"(warn|error)"')
 # Ends the shell before a command that may change something. A file has the count, because of subshells.
 INTERRUPT = """interrupt() {
   [[ $BASH_COMMAND =~ ^(ssh|sudo|driftless\\ member) && ! $BASH_COMMAND =~ (sudo\\ cat|backup\\ verify) ]] || return 0

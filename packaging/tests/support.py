@@ -14,6 +14,8 @@ import pytest
 REPOSITORY = Path(__file__).parents[2]
 TARGET = Path(os.environ["TARGET"])
 BLOCK = re.compile(r"^```sh\n(.*?)^```", re.MULTILINE | re.DOTALL)
+# Under the name etcd, the program logs JSON.
+WARNING = re.compile(r'^\S+ (warn|error) |"level":"(warn|error)"')
 QUOTED = re.compile(r"warns? `([^`]+)`")
 OF_A_BUSY_MACHINE = [
     "did not run for",

@@ -13,7 +13,7 @@ import pytest
 
 from containers import CRUN
 from kubelet import SERVER, TOKEN, Kubelet
-from support import REPOSITORY, Failed, Writes, eventually, manual, need, released, run
+from support import REPOSITORY, WARNING, Failed, Writes, announced_warnings, eventually, manual, need, released, run
 
 CONTROLLERS = "deployment,garbagecollector,job,pvc-protection,replicaset,serviceaccount,statefulset"
 REGISTRY = "127.0.0.1:5000"
@@ -84,28 +84,44 @@ def shell(image, tmp_path):
             process.wait()
 
 
+class Pods:
+    """The containers log to the standard error output of the test."""
+
+    def __init__(self, capfd):
+        self.capfd, self.lines = capfd, []
+
+    def warnings(self):
+        self.lines += self.capfd.readouterr().err.splitlines()
+        return [line for line in self.lines if WARNING.search(line)]
+
+
 def page(heading):
     return [block.replace("registry.example.com", REGISTRY) for block in manual("guides/statefulset.md", heading)]
 
 
-def test_a_statefulset_is_started_upgraded_and_restored(shell, tmp_path):
+def test_a_statefulset_is_started_upgraded_and_restored(shell, tmp_path, capfd):
     def driftless(words):
         return shell(f"kubectl exec driftless-0 -- driftless {words}")
 
     shutil.copy(released("*.oci.tar"), tmp_path / released("*.oci.tar").name.replace("arm64", "amd64"))
     shutil.copytree(REPOSITORY / "packaging/kubernetes", tmp_path, dirs_exist_ok=True)
     [push], verify = page("1. Push the image"), page("4. Verify the cluster")
-    output = shell(push, *page("2. Create the certificates"), *page("3. Start the members and the backup"), *verify)
+    pods = [Pods(capfd)]
+    with announced_warnings("statefulset.md", pods):
+        output = shell(push, *page("2. Create the certificates"), *page("3. Start the members and the backup"), *verify)
     assert "HEALTHY" in output and "no damage found" in output
     assert len(json.loads(driftless("members --json"))["members"]) == 3
     # A rule without sources would admit all of them.
     rules = json.loads(shell("kubectl get networkpolicy driftless -o json"))["spec"]["ingress"]
     assert all([list(source) for source in rule["from"]] == [["podSelector"]] for rule in rules)
 
-    with Writes(driftless) as writes:
+    with Writes(driftless) as writes, announced_warnings("statefulset.md", pods):
         shell(*page("2. Create the certificates"), *page("Enable authentication"))
         shell(push.replace("/driftless:", "/driftless:later-"), *page("Upgrade"))
+        others = "kubectl get pod/driftless-0 pod/driftless-2 -o 'jsonpath={.items[*].metadata.uid}'"
+        before = shell(others)
         shell(*page("Replace a lost volume"))
+        assert shell(others) == before
     assert shell("kubectl get pods -o 'jsonpath={..spec.containers[*].image}'").count(":later-") == 4
 
     revision = json.loads(driftless("put last write --json"))["revision"]
