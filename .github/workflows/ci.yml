@@ -1,4 +1,4 @@
-# Runs the parts of .ci/run, builds with the oldest supported compiler, and runs the tests on other systems.
+# Runs the parts of .ci/run, and the tests on other systems.
 name: CI
 
 on:
@@ -23,7 +23,7 @@ jobs:
     timeout-minutes: 90
     # The tests of the packages start systemd and containers, and need root.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init
     steps:
       # The tests build the earlier releases from the history.
@@ -35,14 +35,16 @@ jobs:
           go-version-file: checks/interop/etcd/go.mod
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
       - run: |
           git config --global --add safe.directory "$PWD"
           rustup component add clippy rustfmt
-          apt-get update && apt-get install --yes python3-venv
       # .ci/run decides which entries are still valid.
       - uses: actions/cache@v4
         with:
@@ -52,15 +54,6 @@ jobs:
           key: ci-${{ matrix.part }}-${{ github.sha }}
           restore-keys: ci-${{ matrix.part }}-
       - run: .ci/run ${{ matrix.part }}
-
-  oldest-compiler:
-    runs-on: ubuntu-24.04
-    steps:
-      - uses: actions/checkout@v4
-      - run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install --profile minimal "$version"
-          cargo "+$version" check --locked --workspace
 
   # The tests on real machines of the other systems. .ci/run only compiles for them, or emulates them.
   systems:
@@ -78,4 +71,5 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+      - run: rustup default 1.100
       - run: cargo test --locked --no-fail-fast ${{ matrix.packages }}

@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
-      - run: rustup target add wasm32-unknown-unknown
+      - run: rustup default 1.100 && rustup target add wasm32-unknown-unknown
       - run: cargo install --locked mdbook@0.5.2
       - run: cargo xtask site --out target/site
       - uses: actions/upload-pages-artifact@v3

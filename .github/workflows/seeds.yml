@@ -15,4 +15,5 @@ jobs:
     timeout-minutes: 150
     steps:
       - uses: actions/checkout@v4
+      - run: rustup default 1.100
       - run: cargo xtask seeds 120

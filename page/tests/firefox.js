@@ -33,7 +33,7 @@ export class Firefox {
   async start() {
     const file = join(this.#profile, "MarionetteActivePort");
     const port = await eventually("Firefox listens", () => existsSync(file) && Number(readFileSync(file)));
-    this.#socket = connect(port, "127.0.0.1").on("data", (part) => this.#receive(part));
+    this.#socket = connect(port, "127.0.0.1").on("data", (part) => this.#receive(Buffer.from(part)));
     await once(this.#socket, "data");
     await this.send("WebDriver:NewSession");
   }

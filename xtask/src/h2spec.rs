@@ -77,7 +77,7 @@ fn install(folder: &Path) -> Result<PathBuf, Failure> {
         Ok(status) => Err(format!("NOTHING WAS CHECKED: `go install` of h2spec: {status}").into()),
         Err(error) => Err(format!(
             "NOTHING WAS CHECKED: h2spec is built with Go, and `go` does not start ({error}): install \
-             Go 1.21 or newer"
+             Go 1.27 or newer"
         )
         .into()),
     }

@@ -223,8 +223,8 @@ impl Paper {
                 "| {} | {} | {} | {} | {} |",
                 rule.id,
                 rule.content,
-                self.code_of(&rule.id).map(Place::link).unwrap_or_default(),
-                self.test_of(rule).map(|(place, ..)| place.link()).unwrap_or_default(),
+                self.code_of(&rule.id).map_or_default(Place::link),
+                self.test_of(rule).map_or_default(|(place, ..)| place.link()),
                 altered.join("; "),
             );
         }

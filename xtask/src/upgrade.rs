@@ -82,7 +82,6 @@ fn build(workspace: &Workspace, release: &str, typed: Option<&Path>) -> Result<(
         cargo.args(["--package", "driftless", "--bins", "--example", TYPED_EXAMPLE]);
     }
 
-    // Before 1.91, Cargo ignores the build directory, and compiles the dependencies again.
     let output = workspace.target().join("upgrade/output");
     cargo.env("CARGO_TARGET_DIR", &output).env("CARGO_BUILD_BUILD_DIR", workspace.target());
     if !cargo.current_dir(&sources).status()?.success() {

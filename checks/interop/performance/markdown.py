@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from statistics import median
 
 # The headings of the columns that are aligned left.
-TEXT = ("work", "figure", "fault", "server", "priority of the clients", "bytes per put", "CPU time, s")
+TEXT = ("work", "figure", "fault", "command", "server", "priority of the clients", "bytes per put", "CPU time, s")
 
 
 def head(headings: Sequence[str]) -> str:

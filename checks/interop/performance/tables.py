@@ -13,6 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
+import commands
 import control_plane
 import etcd_benchmark
 import lasting
@@ -320,6 +321,9 @@ TABLES = {
     "silent": Table(silent.measure, "fault", NAMESPACES, ratio=""),
     "written": Table(written, "bytes per put", "mkfs.ext4 -V && losetup --find"),
     "takeover": Table(takeover, "etcd's database", ratio=""),
+    "commands": Table(
+        partial(commands.measure, REPETITIONS), "command", "etcdctl version && etcdutl version", repetitions=1, ratio=""
+    ),
     "growth": Table(growth, "CPU time, s | N", "go version", repetitions=1, ratio=""),
     "watchers": Table(watchers, "offered puts per second", "go version", ratio=""),
     "restart": Table(restart, "", "openssl version", repetitions=1),

@@ -112,7 +112,7 @@ pub enum BackupError {
     #[error(
         "{}The backup lacks the revisions from {first}, so it cannot restore revision {last}: choose \
          one before {first}, or after the next snapshot",
-        damage.as_ref().map(|damage| format!("{damage}. ")).unwrap_or_default()
+        damage.as_ref().map_or_default(|damage| format!("{damage}. "))
     )]
     MissingRevisions {
         /// The first one that is missing.

@@ -366,8 +366,8 @@ impl<'a> DeepSearch<'a> {
             }
         }
         if self.start.rules.is_crash_free(&self.budgets[budget as usize]) {
-            for id in 0..self.size {
-                reached.members[id] = self.without_crashes(reached.members[id]);
+            for member in &mut reached.members[..self.size] {
+                *member = self.without_crashes(*member);
             }
         }
         for id in 0..self.size {

@@ -72,7 +72,7 @@ fn normalize(commands: &Command, words: Vec<OsString>) -> Vec<OsString> {
     let mut names: Vec<_> = words.next().into_iter().collect();
     let (mut command, mut rest) = (commands, Vec::new());
     while command.has_subcommands() {
-        let word = words.peek().map(|word| word.to_string_lossy()).unwrap_or_default();
+        let word = words.peek().map_or_default(|word| word.to_string_lossy());
         if let Some(inner) = command.find_subcommand(&*word) {
             command = inner;
             names.extend(words.next());

@@ -64,7 +64,7 @@ mod tests {
         }
         assert_eq!(["30", "30s", "2m"].map(ttl), [Ok(30), Ok(30), Ok(120)]);
         assert_eq!(["50", "50ms", "1.5s"].map(milliseconds), [Ok(50), Ok(50), Ok(1_500)]);
-        assert_eq!(with_unit("12h"), Ok(Duration::from_secs(43_200)));
+        assert_eq!(with_unit("12h"), Ok(Duration::from_hours(12)));
         assert_eq!(with_unit("1 minute"), Ok(Duration::from_secs(60)));
         assert!(with_unit("7d").is_ok());
     }

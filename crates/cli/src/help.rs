@@ -62,7 +62,7 @@ fn summary(program: &Command, name: &str) -> String {
         return HELP_SUMMARY.to_owned();
     }
     let about = program.find_subcommand(name).and_then(Command::get_about);
-    about.map(ToString::to_string).unwrap_or_default()
+    about.map_or_default(ToString::to_string)
 }
 
 #[cfg(test)]

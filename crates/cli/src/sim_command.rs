@@ -102,8 +102,7 @@ impl SimArguments {
     /// The command that repeats the run of `seed`, with all of its faults.
     fn command(&self, seed: u64) -> String {
         let hosts = if self.hosts { " --hosts" } else { "" };
-        let mutation =
-            self.mutation.map(|name| format!(" --mutation {name:?}")).unwrap_or_default();
+        let mutation = self.mutation.map_or_default(|name| format!(" --mutation {name:?}"));
         format!("driftless sim{hosts} --seed {seed}{mutation}")
     }
 }

@@ -141,7 +141,7 @@ pub(crate) fn decode_append(reader: &mut Reader) -> Result<(AppendHead, Vec<Entr
         return Err(DecodeError::Invalid { what: "the number of entries", value: count as u64 });
     }
     let heads = reader.take(count * HEAD_BYTES, "the entries' heads")?;
-    let mut heads = heads.chunks_exact(HEAD_BYTES);
+    let mut heads = heads.as_chunks::<HEAD_BYTES>().0.iter();
     reader.own_rest();
     let mut entries = Vec::with_capacity(count);
     for run in &runs {

@@ -40,7 +40,7 @@ pub(crate) fn decode_lookup_reply(reader: &mut Reader) -> Result<PeerFrame, Deco
     check_magic(reader)?;
     let cluster_id = reader.u64("the cluster")?;
     let is_known = reader.bool("whether the caller is known")?;
-    let member = Some(NodeId(reader.u64("the member")?)).filter(|_| is_known);
+    let member = is_known.then_some(NodeId(reader.u64("the member")?));
     let membership = reader.membership("the membership")?;
     let mut addresses = BTreeMap::new();
     for _ in 0..reader.count(12, "the number of addresses")? {

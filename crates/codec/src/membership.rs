@@ -107,11 +107,8 @@ pub fn encode_membership(membership: &Membership) -> bytes::Bytes {
 
 /// Decodes the payload of a membership entry; `None` if it is invalid.
 pub fn decode_membership(payload: &[u8]) -> Option<Membership> {
-    let mut words = payload.chunks_exact(8);
-    let mut next = || {
-        let word = words.next()?;
-        Some(u64::from_le_bytes(word.try_into().expect("eight bytes")))
-    };
+    let mut words = payload.as_chunks().0.iter();
+    let mut next = || words.next().copied().map(u64::from_le_bytes);
     let membership = read_membership(&mut next)?;
     (next().is_none() && payload.len().is_multiple_of(8)).then_some(membership)
 }

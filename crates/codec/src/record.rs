@@ -438,7 +438,7 @@ impl<'a> StateHead<'a> {
     fn check(&self, body_len: usize) -> Result<(), HeadError> {
         let mut covered = 0u64;
         let mut term = 0;
-        for run in self.runs.chunks_exact(RUN_BYTES) {
+        for run in self.runs.as_chunks::<RUN_BYTES>().0 {
             let (run_term, count) = (get_u64(run, 0), get_u64(run, 8));
             if count == 0 || run_term <= term {
                 return Err(TABLES);
@@ -452,7 +452,7 @@ impl<'a> StateHead<'a> {
             return Err(TABLES);
         }
         let mut body = 0usize;
-        for row in self.entries.chunks_exact(ENTRY_BYTES) {
+        for row in self.entries.as_chunks::<ENTRY_BYTES>().0 {
             body = body.checked_add(get_u32(row, 0) as usize).ok_or(TABLES)?;
             EntryKind::from_byte(row[8])
                 .ok_or(HeadError::Damaged("an entry's kind is unknown to this version"))?;
@@ -468,7 +468,7 @@ impl<'a> StateHead<'a> {
     /// The terms of the entries.
     pub fn runs(&self) -> impl Iterator<Item = TermRange> {
         let mut first = self.first;
-        self.runs.chunks_exact(RUN_BYTES).map(move |run| {
+        self.runs.as_chunks::<RUN_BYTES>().0.iter().map(move |run| {
             let until = Index(first.0 + get_u64(run, 8));
             let run = TermRange { term: Term(get_u64(run, 0)), first, last: until.previous() };
             first = until;
@@ -487,7 +487,7 @@ impl<'a> StateHead<'a> {
             (run.first.0..=run.last.0).map(move |index| Position::new(run.term.0, index))
         });
         let mut offset = 0;
-        self.entries.chunks_exact(ENTRY_BYTES).zip(terms).map(move |(row, position)| {
+        self.entries.as_chunks::<ENTRY_BYTES>().0.iter().zip(terms).map(move |(row, position)| {
             let length = get_u32(row, 0) as usize;
             let kind = EntryKind::from_byte(row[8]).expect("checked when the head was parsed");
             let head = EntryHead { position, kind, offset, length, checksum: get_u32(row, 4) };

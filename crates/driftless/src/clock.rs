@@ -44,7 +44,7 @@ impl Clock {
     /// Converts a time. The instant is too early if the machine is suspended before. If it
     /// cannot be represented, it is far in the future.
     pub(crate) fn instant(&self, time: Time) -> Instant {
-        const FAR: Duration = Duration::from_secs(86_400 * 365);
+        const FAR: Duration = Duration::from_hours(365 * 24);
         let ahead = Duration::from_micros(time.since(self.now()));
         Instant::now() + ahead.min(FAR)
     }
@@ -74,8 +74,7 @@ mod tests {
     #[test]
     fn instants_convert_to_times_and_back() {
         let clock = Clock::start();
-        for ahead in [Duration::from_millis(1), Duration::from_secs(5), Duration::from_secs(9_000)]
-        {
+        for ahead in [Duration::from_millis(1), Duration::from_secs(5), Duration::from_mins(150)] {
             let (before, instant) = (clock.now(), Instant::now() + ahead);
             let time = clock.at(instant);
             // Fractions of a microsecond are cut off.

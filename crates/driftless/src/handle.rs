@@ -80,7 +80,7 @@ pub struct Handle<M: StateMachine> {
 /// How long a call without a deadline argument may take, by default.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer timeouts mean "never", and could overflow an `Instant`.
-pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(30 * 365 * 24 * 3600);
+pub(crate) const TIMEOUT_MAX: Duration = Duration::from_hours(30 * 365 * 24);
 
 /// A result and its optional completion time.
 type Answered<T> = (Result<T, RequestError>, Option<std::time::Instant>);

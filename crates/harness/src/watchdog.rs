@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 /// Several times the duration of the longest test.
-const TEST_TIME_MAX: Duration = Duration::from_secs(30 * 60);
+const TEST_TIME_MAX: Duration = Duration::from_mins(30);
 
 /// Ends the test program and its [processes](crate::Process) if this thread still runs 30 minutes after its
 /// first call. Each test has a thread of its own, so fixtures call this function.

@@ -24,7 +24,7 @@ use crate::store::value::Value;
 use crate::store::{At, StoreState, read_at};
 use crate::unloaded::Unloaded;
 use crate::watch::{self, Compacted, CopiedEvents, Events, Follower, RevisionParts};
-use parking_lot::RwLockReadGuard;
+use parking_lot::{RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -78,7 +78,10 @@ impl Reader {
     pub fn try_sweep(&self) -> Option<bool> {
         const RECORDS: usize = 500;
         let mut state = self.shared.state.try_write_for(LOCK_TIMEOUT)?;
-        Some(self.shared.sweep(&mut state, RECORDS))
+        let has_more = self.shared.sweep(&mut state, RECORDS);
+        // With unfair unlocking, a loop of sweeps would block all other threads.
+        RwLockWriteGuard::unlock_fair(state);
+        Some(has_more)
     }
 
     /// The published attributes of the members, by ID.
@@ -242,7 +245,7 @@ impl Reader {
                     return RangeResponse::default();
                 }
                 let scan = scan_in_steps(&mut state, &pin, range, at, proceed);
-                let finish = || scan.map(|scan| scan.finish(now)).unwrap_or_default();
+                let finish = || scan.map_or_default(|scan| scan.finish(now));
                 RwLockReadGuard::unlocked_fair(&mut state, finish)
             });
             let is_outdated = pin.is_outdated();

@@ -252,7 +252,7 @@ impl Group {
             if change.truncate_from.is_some() || same_base.is_none() {
                 self.rewritten_bytes = change.place.body_len.into();
             }
-            let bytes = same_base.map(|base| base.bytes).unwrap_or_default();
+            let bytes = same_base.map_or_default(|base| base.bytes);
             self.base = Some(Base { meta, segment: change.place.segment, bytes });
         }
         if shrinks {

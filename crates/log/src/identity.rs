@@ -129,8 +129,7 @@ fn words(file: &str, content: &[u8]) -> Result<Vec<u64>, Damage> {
     if !content.len().is_multiple_of(8) {
         return Err(wrong_length(file));
     }
-    let word = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().expect("eight bytes"));
-    Ok(content.chunks_exact(8).map(word).collect())
+    Ok(content.as_chunks().0.iter().copied().map(u64::from_le_bytes).collect())
 }
 
 fn wrong_length(file: &str) -> Damage {

@@ -148,7 +148,7 @@ impl World {
         };
         let deadline = process.raft.election_deadline();
         if process.timeout.as_ref().map(|timeout| timeout.deadline) != deadline {
-            let begun_in = Some(next).filter(|_| now > 0);
+            let begun_in = (now > 0).then_some(next);
             process.timeout =
                 deadline.map(|deadline| Timeout { deadline, from: now, forced: None, begun_in });
         }

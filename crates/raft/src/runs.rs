@@ -198,7 +198,7 @@ impl IntoIterator for Memberships {
     type IntoIter = vec::IntoIter<MembershipEntry>;
 
     fn into_iter(self) -> Self::IntoIter {
-        self.some.map(|some| *some).unwrap_or_default().into_iter()
+        self.some.map_or_default(|some| *some).into_iter()
     }
 }
 

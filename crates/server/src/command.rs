@@ -103,8 +103,8 @@ pub fn preflight_command(arguments: impl IntoIterator<Item = String>) -> ExitCod
             findings
         }
     };
-    print(&findings.report());
-    if findings.obstacles.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    let printed = print(&findings.report());
+    if findings.obstacles.is_empty() { printed } else { ExitCode::FAILURE }
 }
 
 /// A misspelled variable may be the cause of the error.

@@ -264,7 +264,7 @@ fn from_cluster(
 fn name_of(config: &Options<'_>, urls: &[String]) -> String {
     let has_url = |named: &&InitialMember| share_address(strings(&named.peer_urls), urls);
     let named = config.initial_cluster.members.iter().find(has_url);
-    named.map(|named| named.name.clone()).unwrap_or_default()
+    named.map_or_default(|named| named.name.clone())
 }
 
 fn is_known_witness(found: &LookupResult, node_id: NodeId) -> bool {

@@ -138,7 +138,7 @@ impl Sql {
     }
 
     /// Wraps a connection for reads.
-    pub(crate) fn reading(connection: Connection) -> Result<Self> {
+    pub(crate) fn reading(mut connection: Connection) -> Result<Self> {
         let closed = Self::closed();
         let watch = closed.watch.clone();
         connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
@@ -154,18 +154,20 @@ impl Sql {
 
     /// Wraps a connection for commands and migrations.
     pub(crate) fn writing(connection: Connection) -> Result<Self> {
-        let sql = Self::reading(connection)?;
+        let mut sql = Self::reading(connection)?;
         let watch = sql.watch.clone();
+        let connection = sql.connection.as_mut().expect("it was opened above").get_mut();
+        connection.update_hook(Some(move |action, _: &str, _: &str, row_id| {
+            if row_id == i64::MAX && action != Action::SQLITE_DELETE {
+                watch.lock().has_used_largest_row_id = true;
+            }
+        }))?;
+
         sql.own(|connection| {
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY, true)?;
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
             // The plan of a statement must not depend on the parameters with which it has first run.
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-            connection.update_hook(Some(move |action, _: &str, _: &str, row_id| {
-                if row_id == i64::MAX && action != Action::SQLITE_DELETE {
-                    watch.lock().has_used_largest_row_id = true;
-                }
-            }))?;
             functions::replace(connection, &sql.inputs)
         })?;
         Ok(sql)
@@ -264,7 +266,7 @@ impl Trouble {
         else {
             return None;
         };
-        match code.extended_code & 0xff {
+        match code.extended_code.get() & 0xff {
             ffi::SQLITE_ERROR
             | ffi::SQLITE_CONSTRAINT
             | ffi::SQLITE_MISMATCH
@@ -273,7 +275,7 @@ impl Trouble {
             | ffi::SQLITE_AUTH
             | ffi::SQLITE_MISUSE => None,
             ffi::SQLITE_FULL => Some(Self::FullDisk),
-            ffi::SQLITE_CORRUPT if code.extended_code != ffi::SQLITE_CORRUPT => {
+            ffi::SQLITE_CORRUPT if code.extended_code.get() != ffi::SQLITE_CORRUPT => {
                 Some(Self::WrongIndex(error.to_string()))
             }
             ffi::SQLITE_CORRUPT | ffi::SQLITE_NOTADB => Some(Self::Damage(error.to_string())),

@@ -5,10 +5,10 @@
 
 use crate::files::Files;
 use crate::sql::{Sql, Trouble};
-use rusqlite::{Connection, OpenFlags};
-use std::cell::Cell;
+use rusqlite::{Connection, OpenFlags, hooks};
 use std::fs::File;
 use std::io;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -25,9 +25,6 @@ const REST_BYTES: u64 = 2 << 20;
 const PASSES_MAX: u32 = 6;
 /// The pause after a pass that a reader or a full disk has stopped.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
-
-// The size of the WAL after the last commit of this thread, in frames. SQLite passes it to a plain function.
-thread_local!(static FRAMES: Cell<u64> = const { Cell::new(0) });
 
 /// The numbers of frames in the WAL, each of which has one page.
 #[derive(Clone, Copy)]
@@ -60,6 +57,8 @@ impl Frames {
 pub(crate) struct Wal {
     files: Arc<Files>,
     page_bytes: u64,
+    /// The size of the WAL after the last commit, in frames.
+    frames: Arc<AtomicU64>,
     /// `None` while it is dropped.
     thread: Option<(mpsc::Sender<()>, JoinHandle<()>)>,
     /// For each pass, the frames that it has moved; `None` if it was stopped.
@@ -76,12 +75,14 @@ impl Wal {
     pub(crate) fn start(
         files: Arc<Files>,
         database: Arc<File>,
-        writer: &Connection,
+        writer: &mut Connection,
     ) -> crate::error::Result<Self> {
-        writer.wal_hook(Some(|_, frames| {
-            FRAMES.set(frames as u64);
+        let frames = Arc::new(AtomicU64::new(0));
+        let committed = frames.clone();
+        writer.wal_hook(Some(move |_: &mut hooks::Wal, count| {
+            committed.store(count as u64, Relaxed);
             Ok(())
-        }));
+        }))?;
         let page_bytes = writer.pragma_query_value(None, "page_size", |row| row.get(0))?;
         let (connection, own_files) =
             (files.connect(OpenFlags::SQLITE_OPEN_READ_WRITE)?, files.clone());
@@ -102,6 +103,7 @@ impl Wal {
         Ok(Self {
             files,
             page_bytes,
+            frames,
             thread,
             results,
             is_passing: false,
@@ -116,9 +118,9 @@ impl Wal {
         self.bytes > 2 * FILE_BYTES
     }
 
-    /// To be called right after each commit of `writer`, on the same thread.
+    /// To be called right after each commit of `writer`.
     pub(crate) fn after_commit(&mut self, writer: &Sql) {
-        self.bytes = FRAMES.get() * self.page_bytes;
+        self.bytes = self.frames.load(Relaxed) * self.page_bytes;
         let moved = match self.results.try_recv() {
             Ok(moved) => moved,
             Err(_) if self.is_passing => return,

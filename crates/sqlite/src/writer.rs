@@ -58,7 +58,7 @@ impl Writer {
     }
 
     fn connect(files: &Arc<Files>, schema: &'static [&'static str]) -> crate::error::Result<Self> {
-        let connection =
+        let mut connection =
             files.connect(OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
         if !schema::has_own_tables(&connection)? {
             if !schema::parts(&connection)?.is_empty() {
@@ -84,7 +84,7 @@ impl Writer {
         );
         let wal = match files.durability {
             Durability::Real | Durability::None => {
-                Some(Wal::start(files.clone(), views.database.clone(), &connection)?)
+                Some(Wal::start(files.clone(), views.database.clone(), &mut connection)?)
             }
             Durability::Simulated(_) => None,
         };

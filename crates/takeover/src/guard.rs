@@ -50,10 +50,9 @@ impl Guard {
     /// Whether a test has removed this guard. Always false in the server.
     #[cfg_attr(not(test), expect(clippy::unused_self, reason = "only tests remove guards"))]
     pub(crate) fn is_removed(self) -> bool {
-        #[cfg(test)]
-        if REMOVED.get() == Some(self) {
-            return true;
+        cfg_select! {
+            test => REMOVED.get() == Some(self),
+            _ => false,
         }
-        false
     }
 }

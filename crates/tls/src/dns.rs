@@ -126,7 +126,8 @@ impl Resolver {
         request.set_flags(PacketFlag::RECURSION_DESIRED);
         request.questions.push(question.clone());
         if self.config.edns0 {
-            let edns = OPT { opt_codes: Vec::new(), udp_packet_size: EDNS_BYTES, version: 0 };
+            let edns =
+                OPT { opt_codes: Vec::new(), udp_packet_size: EDNS_BYTES, version: 0, flags: 0 };
             *request.opt_mut() = Some(edns);
         }
         let timeout = Duration::from_secs(self.config.timeout.clamp(1, 30).into());

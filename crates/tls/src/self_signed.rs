@@ -8,7 +8,7 @@ use rcgen::{
 use std::time::{Duration, SystemTime};
 use x509_parser::time::ASN1Time;
 
-const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
+const YEAR: Duration = Duration::from_hours(365 * 24);
 
 /// A certificate and its private key, in PEM format.
 pub struct SelfSigned {

@@ -136,7 +136,7 @@ impl Feed {
         if content.is_err() {
             topic.lost_through = step;
         }
-        let event = content.map(|(event, _)| event).unwrap_or_default();
+        let event = content.map_or_default(|(event, _)| event);
         let (bytes, waiting) = (EVENT_BYTES + name.len() + event.len(), take(&mut topic.waiting));
         topic.events.push_back((step, event));
         stored.woken.extend(waiting.into_values());

@@ -14,7 +14,6 @@ use bytes::Bytes;
 use driftless_machine::{
     Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine, SyncJob, Tick,
 };
-use parking_lot::RwLock;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -52,8 +51,7 @@ impl<A: Backend> Typed<A> {
     pub fn new() -> Self {
         let replica = Replica::new(A::Store::empty());
         let initial = initial_entry(&replica.app, A::RULES.version);
-        let (feed, facts) = Default::default();
-        let state = Arc::new(State { replica: RwLock::new(Ok(replica)), feed, facts });
+        let state = Arc::new(State::new(replica));
         Self {
             reader: Reader { state, answer_query: None },
             store: A::Store::default(),
@@ -183,7 +181,7 @@ pub fn on_test_disk<A: Backend>(
     disk: &mut TestDiskOf<A>,
     is_older: bool,
 ) -> Typed<A> {
-    if let Ok(replica) = &mut *machine.reader.state.replica.write() {
+    if let Ok(replica) = &mut *machine.reader.state.write() {
         disk.attach(&mut replica.app);
         if is_older {
             machine.newest_version = machine.newest_version.saturating_sub(1);
@@ -223,7 +221,7 @@ impl<A: Backend> StateMachine for Typed<A> {
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
         self.store.release_state();
         let state = self.reader.state.clone();
-        let mut locked = state.replica.write();
+        let mut locked = state.write();
         let Ok(replica) = locked.as_mut() else { return Vec::new() };
         let (applied, steps) = (self.apply_to(replica, batch), replica.steps);
         match applied {

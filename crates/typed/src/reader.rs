@@ -87,7 +87,7 @@ impl<A: Backend> Reader<A> {
     /// The agreed time as this member estimates it now.
     pub fn time(&self) -> AgreedTime {
         let time = self.state.facts.lock().time;
-        time.map(|(time, since)| time.after(since.elapsed())).unwrap_or_default()
+        time.map_or_default(|(time, since)| time.after(since.elapsed()))
     }
 
     #[rustfmt::skip]

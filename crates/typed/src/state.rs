@@ -6,7 +6,7 @@ use crate::entry::ClientAddress;
 use crate::error::{CallError, unavailable};
 use crate::feed::Feed;
 use crate::replica::Replica;
-use parking_lot::{Mutex, RwLock};
+use parking_lot::{Mutex, RecursiveRwLock, RecursiveRwLockWriteGuard};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +15,9 @@ use std::time::Duration;
 /// The parts of a machine that it shares with its readers.
 pub struct State<A: BackendTypes> {
     /// After a failure has left the state half changed, this is the cause.
-    pub(crate) replica: RwLock<Result<Replica<A>, String>>,
+    replica: RecursiveRwLock<Result<Replica<A>, String>>,
+    /// A thread holds this while it waits for `replica`, whose readers could otherwise delay a command for ever.
+    turn: Mutex<()>,
     pub(crate) feed: Arc<Feed>,
     pub(crate) facts: Mutex<Facts>,
 }
@@ -51,11 +53,23 @@ impl Drop for Reading {
 }
 
 impl<A: BackendTypes> State<A> {
+    pub(crate) fn new(replica: Replica<A>) -> Self {
+        let (turn, feed, facts) = Default::default();
+        Self { replica: RecursiveRwLock::new(Ok(replica)), turn, feed, facts }
+    }
+
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Replica<A>) -> T) -> Result<T, CallError> {
         let outer = Reading(IS_READING.replace(true));
         // A read lets a waiting command go first, unless that command waits for an outer read.
-        let replica = if outer.0 { self.replica.read_recursive() } else { self.replica.read() };
+        let turn = (!outer.0).then(|| self.turn.lock());
+        let replica = self.replica.read();
+        drop(turn);
         replica.as_ref().map(read).map_err(|why| failed(why, false))
+    }
+
+    pub(crate) fn write(&self) -> RecursiveRwLockWriteGuard<'_, Result<Replica<A>, String>> {
+        let _turn = self.turn.lock();
+        self.replica.write()
     }
 }
 

@@ -9,7 +9,9 @@ use driftless::Bytes;
 use driftless::machine::{
     AppliedPosition, Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, SyncJob,
 };
-use redb::{Database, Durability, Range, ReadableTable, Table, TableDefinition};
+use redb::{
+    Database, Durability, OwnedRange, ReadableDatabase, ReadableTable, Table, TableDefinition,
+};
 use std::error::Error;
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::sync::Arc;
@@ -54,7 +56,7 @@ impl Ledger {
         let mut transaction = self.database.begin_write()?;
         self.batches += 1;
         if !self.batches.is_multiple_of(BATCHES_PER_SYNC) {
-            transaction.set_durability(Durability::None);
+            transaction.set_durability(Durability::None)?;
         }
         let mut balances = transaction.open_table(BALANCES)?;
         let replies = batch.commands.iter().map(|command| execute(&mut balances, command));
@@ -127,7 +129,7 @@ impl StateMachine for Ledger {
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        let rows = || Ok(self.database.begin_read()?.open_table(BALANCES)?.range::<&str>(..)?);
+        let rows = || Ok(self.database.begin_read()?.open_table(BALANCES)?.range_owned(..)?);
         Box::new(Rows(rows()))
     }
 
@@ -155,13 +157,13 @@ pub(crate) struct Balances(Arc<Database>);
 
 impl Balances {
     pub(crate) fn of(&self, account: &str) -> Result<u64> {
-        let balance = self.0.begin_read()?.open_table(BALANCES)?.get(account)?;
-        Ok(balance.map_or(0, |balance| balance.value()))
+        let balances = self.0.begin_read()?.open_table(BALANCES)?;
+        Ok(balances.get(account)?.map_or(0, |balance| balance.value()))
     }
 }
 
 /// A snapshot, with a line for each account. Its read transaction does not see later batches.
-struct Rows(Result<Range<'static, &'static str, u64>>);
+struct Rows(Result<OwnedRange<&'static str, u64>>);
 
 impl Snapshot for Rows {
     fn read_chunk(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {

@@ -103,7 +103,7 @@ impl<'a> BackupDaemon<'a> {
         Self {
             directory,
             report,
-            snapshot_every: Duration::from_secs(24 * 3600),
+            snapshot_every: Duration::from_hours(24),
             keep: None,
             stopping: watch::Sender::new(false),
             last_revision: Cell::new(None),

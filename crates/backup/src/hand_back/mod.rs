@@ -283,7 +283,7 @@ fn snapshot(member: &StoppedMember, history: &History) -> Result<Snapshot, HandB
             id: id.0,
             peer_urls: address.split(',').map(str::trim).map(url).collect(),
             is_learner: member.kind == MemberKind::Learner,
-            name: published.map(|published| text(&published.name)).unwrap_or_default(),
+            name: published.map_or_default(|published| text(&published.name)),
             client_urls: published.iter().flat_map(|it| &it.client_urls).map(text).collect(),
         });
     }

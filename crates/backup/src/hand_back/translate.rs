@@ -99,7 +99,7 @@ fn auth_request(command: AuthCommand) -> Option<Vec<u8>> {
         AuthCommand::Disable => encode(request::AUTH_DISABLE, &()),
         AuthCommand::AddUser { name, password: hash } => {
             let options = Some(pb::UserAddOptions { no_password: hash.is_none() });
-            let hashed_password = hash.map(|hash| STANDARD.encode(hash.0)).unwrap_or_default();
+            let hashed_password = hash.map_or_default(|hash| STANDARD.encode(hash.0));
             let add = pb::AuthUserAddRequest { name, password, options, hashed_password };
             encode(request::USER_ADD, &add)
         }

@@ -150,9 +150,9 @@ impl DeepSearch<'_> {
     /// All messages in flight, renamed.
     pub(super) fn network(&mut self, state: &PackedState, renaming: usize) -> [u32; MEMBERS_MAX] {
         let mut network = [0; MEMBERS_MAX];
-        for id in 0..self.size {
+        for (id, inbox) in state.inboxes[..self.size].iter().enumerate() {
             let to = self.symmetry.renamings()[renaming][id];
-            network[to] = self.renamed_inbox(state.inboxes[id], renaming);
+            network[to] = self.renamed_inbox(*inbox, renaming);
         }
         network
     }

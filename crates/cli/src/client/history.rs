@@ -155,7 +155,7 @@ impl Printer {
                 object
             }));
         }
-        let time = time.map(|time| format!("{time}  ")).unwrap_or_default();
+        let time = time.map_or_default(|time| format!("{time}  "));
         print_each(events, |event| format!("{time}{}\n", event_line(event)).into_bytes())
     }
 }

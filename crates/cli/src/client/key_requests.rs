@@ -204,7 +204,7 @@ impl Put {
     pub(super) fn request(&self) -> pb::PutRequest {
         pb::PutRequest {
             key: bytes_of(&self.key),
-            value: self.value.as_deref().map(bytes_of).unwrap_or_default(),
+            value: self.value.as_deref().map_or_default(bytes_of),
             lease: self.lease.unwrap_or(0),
             prev_kv: self.prev_kv,
             ignore_value: self.ignore_value,

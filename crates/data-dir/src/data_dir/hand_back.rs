@@ -126,7 +126,7 @@ impl HandBack {
     /// `last`, and that etcd's continues the history of the cluster with this bootstrap ID.
     pub fn record(&self, commit_index: u64, last: Position, bootstrap_id: u64) -> io::Result<()> {
         let mut record = self.directory.record()?;
-        let mut history = record.cluster.as_ref().map(|it| it.history.clone()).unwrap_or_default();
+        let mut history = record.cluster.as_ref().map_or_default(|it| it.history.clone());
         // A member that was added after the takeover has no record of it.
         let cluster = record.cluster.as_ref().map_or(bootstrap_id, |cluster| cluster.id);
         if let Some(cluster) = &record.cluster {
@@ -144,7 +144,7 @@ impl HandBack {
         // A member may have been stopped before it has ended its takeover.
         let is_default = self.wal_directory == self.directory.at(ETCD_LOG);
         let option =
-            Some(&self.wal_directory).filter(|_| !is_default && self.directory.is_taking_over());
+            (!is_default && self.directory.is_taking_over()).then_some(&self.wal_directory);
         self.directory
             .keep_files_of_etcd(self.old_wal_directory.as_ref().or(option).map(PathBuf::as_path))?;
         for name in [INCOMPLETE, COMPLETE] {

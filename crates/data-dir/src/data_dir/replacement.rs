@@ -135,7 +135,7 @@ impl Replacement {
         for side in [OLD, NEW] {
             create_directory(&self.folder().join(side))?;
         }
-        let wal_dir = self.wal_dir.as_deref().map(Path::to_string_lossy).unwrap_or_default();
+        let wal_dir = self.wal_dir.as_deref().map_or_default(Path::to_string_lossy);
         for (name, text) in [(SOURCE, source.as_str()), (WAL_DIR, &wal_dir)] {
             let path = self.folder().join(name);
             copy(&mut text.as_bytes(), &mut create_file(&path)?)?;

@@ -36,8 +36,7 @@ impl EtcdDir {
     /// Reads the state of the protocol. `log` is the content of [`EtcdDir::log`].
     pub fn files(&self, log: EtcdLog) -> Result<Files, OpenError> {
         let (record, node) = (self.record_with_kept()?, self.node_log(log.last)?);
-        let mut stored =
-            read_promise(&self.0.at(PROMISE))?.map(|it| it.promise).unwrap_or_default();
+        let mut stored = read_promise(&self.0.at(PROMISE))?.map_or_default(|it| it.promise);
         let mut kept: Vec<_> = (record.kept.iter())
             .map(|kept| {
                 let exists = kept.number.is_some_and(|number| self.0.is_kept(number));

@@ -130,7 +130,7 @@ impl<M: StateMachine> MemberService<M> {
             Err(RequestError::NotLeader { leader: Some(leader) }) if leader != to => {
                 let address =
                     self.handle.members().members.remove(&leader).and_then(|it| it.address);
-                let at = address.map(|address| format!(" at {address}")).unwrap_or_default();
+                let at = address.map_or_default(|address| format!(" at {address}"));
                 Err(Refused(format!(
                     "only the leader can transfer the leadership: run this command on member \
                      {leader}{at}"

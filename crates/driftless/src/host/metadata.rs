@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The hosts with a member of `group`, in the order of their IDs. Empty if there is no such group.
 pub(super) fn hosts_of(metadata: &State, group: GroupId) -> Vec<NodeId> {
-    metadata.group(group).map(|record| record.hosts().into_iter().collect()).unwrap_or_default()
+    metadata.group(group).map_or_default(|record| record.hosts().into_iter().collect())
 }
 
 /// Whether the metadata group has placed a member of `group` on `host`.

@@ -58,7 +58,7 @@ impl<M: StateMachine> Handle<M> {
     #[doc(hidden)]
     pub fn successors(&self) -> Vec<NodeId> {
         let leadership = self.shared.views.leadership.borrow();
-        leadership.as_ref().map(|leadership| leadership.successors.clone()).unwrap_or_default()
+        leadership.as_ref().map_or_default(|leadership| leadership.successors.clone())
     }
 
     /// As leader: transfers leadership to the best successor that accepts it. Returns whether one has taken over.

@@ -26,7 +26,8 @@ pub(super) fn encode_peers(peers: &KnownPeers) -> Vec<u8> {
 
 pub(super) fn decode_peers(note: &[u8]) -> KnownPeers {
     let mut peers = KnownPeers::new();
-    for mut row in note.chunks_exact(ROW_BYTES) {
+    for row in note.as_chunks::<ROW_BYTES>().0 {
+        let mut row = &row[..];
         let id = NodeId(row.get_u64_le());
         let known = KnownPeer {
             incarnation: row.get_u64_le(),

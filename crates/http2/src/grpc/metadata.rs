@@ -36,7 +36,7 @@ mod tests {
         assert_eq!(parse_timeout(b"5S"), Some(Duration::from_secs(5)));
         assert_eq!(parse_timeout(b"99999999n"), Some(Duration::from_nanos(99_999_999)));
         assert_eq!(parse_timeout(b"2H"), Some(Duration::from_secs(7200)));
-        assert_eq!(parse_timeout(b"99999999H"), Some(Duration::from_secs(99_999_999 * 3600)));
+        assert_eq!(parse_timeout(b"99999999H"), Some(Duration::from_hours(99_999_999)));
         for wrong in [&b""[..], b"S", b"5", b"123456789S", b"-1S", b"5X", b"1.5S"] {
             assert_eq!(parse_timeout(wrong), None);
         }

@@ -86,7 +86,7 @@ impl Steps {
 
     /// Takes the recorded reasons.
     pub(super) fn take_notes(&mut self) -> Vec<Note> {
-        self.recorded.as_mut().map(std::mem::take).unwrap_or_default()
+        self.recorded.as_mut().map_or_default(std::mem::take)
     }
 
     /// The algorithm refuses the proposal.

@@ -159,7 +159,7 @@ impl PeerIdentities {
     pub(crate) fn register(&mut self, id: NodeId, disk: DiskId) -> Option<KnownPeer> {
         let DiskId { incarnation, boots, nonce, boot_history, .. } = disk;
         let before = self.known.get(&id).filter(|known| known.incarnation == incarnation);
-        let acknowledged = before.map(|known| known.acknowledged).unwrap_or_default();
+        let acknowledged = before.map_or_default(|known| known.acknowledged);
         let now =
             KnownPeer { incarnation, boots, nonce, boot_digest: boot_history.0[0], acknowledged };
         self.lost.remove(&id);

@@ -98,7 +98,7 @@ impl MemoryLog {
 
     /// The state with which a node starts.
     pub fn recovered(&self) -> Recovered {
-        let base = self.snapshot.as_ref().map(|snapshot| snapshot.last).unwrap_or_default();
+        let base = self.snapshot.as_ref().map_or_default(|snapshot| snapshot.last);
         let newest = self.snapshot.as_ref();
         let membership = newest.map_or(&self.membership, |newest| &newest.membership);
         let mut log_terms = LogTerms::new(base, membership.clone());

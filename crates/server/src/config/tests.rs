@@ -219,7 +219,7 @@ fn values_in_a_file_are_parsed_by_the_type_of_their_option() {
     let config = in_file(text).unwrap();
     assert_eq!(config.progress_notify_interval, Duration::from_secs(5));
     assert_eq!(config.keepalive_timeout, Duration::from_millis(1));
-    assert_eq!(config.keepalive_interval, Duration::from_secs(5400));
+    assert_eq!(config.keepalive_interval, Duration::from_mins(90));
     assert_eq!((config.max_request_bytes, config.name.as_str()), (4_000_000, "1.10"));
 }
 
@@ -405,7 +405,7 @@ fn milliseconds_may_have_a_unit() {
 fn durations_are_parsed_like_in_go() {
     for (text, expected) in [
         ("500ms", Some(Duration::from_millis(500))),
-        ("1h30m", Some(Duration::from_secs(5400))),
+        ("1h30m", Some(Duration::from_mins(90))),
         ("1.5s", Some(Duration::from_millis(1500))),
         ("0", Some(Duration::ZERO)),
         ("0s", Some(Duration::ZERO)),

@@ -48,8 +48,7 @@ pub fn variable_warnings(environment: &[(String, String)], prefixes: &[&str]) ->
         if is_option || value.is_empty() || is_of_others() {
             return None;
         }
-        let hint =
-            nearest_variable(rest).map(|it| format!(". Did you mean {it}?")).unwrap_or_default();
+        let hint = nearest_variable(rest).map_or_default(|it| format!(". Did you mean {it}?"));
         let name = name.escape_debug();
         Some(format!("ignoring the environment variable {name}, which names no option{hint}"))
     };

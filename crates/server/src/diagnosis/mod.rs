@@ -146,7 +146,7 @@ impl<B: Backend> Diagnosis<B> {
             elections: elections(&members),
             members,
             is_redacted: !sees_load,
-            history: since.map(|since| self.history.lock().after(since)).unwrap_or_default(),
+            history: since.map_or_default(|since| self.history.lock().after(since)),
             programs,
             removed: Some(removed.iter().map(|id| format!("{:x}", id.0)).collect()),
         }

@@ -249,7 +249,7 @@ impl Requests for FramedRequests {
                 // A compressed message had fewer bytes.
                 let processed =
                     |bytes: usize| Some(bytes.saturating_sub(PREFIX_BYTES + message.len()));
-                let _ = self.unprocessed.fetch_update(Relaxed, Relaxed, processed);
+                let _ = self.unprocessed.try_update(Relaxed, Relaxed, processed);
                 return Ok(Some(message));
             }
             match self.body.next_piece().await? {

@@ -92,7 +92,7 @@ impl OutputProgress {
     /// At how many of these checks in a row the client had accepted nothing.
     pub(super) fn check(&self) -> u8 {
         let count = |checks: u8| (checks > 0).then(|| checks.saturating_add(1));
-        self.blocked.fetch_update(Relaxed, Relaxed, count).unwrap_or(0).saturating_sub(1)
+        self.blocked.try_update(Relaxed, Relaxed, count).unwrap_or(0).saturating_sub(1)
     }
 
     pub(super) fn note_write(&self, is_blocked: bool) {

@@ -75,7 +75,7 @@ fn report_panic(panic: &std::panic::PanicHookInfo<'_>) {
     if backtrace.status() == BacktraceStatus::Captured {
         message = format!("{message}\n{backtrace}");
     }
-    let caller = panic.location().map(ToString::to_string).unwrap_or_default();
+    let caller = panic.location().map_or_default(ToString::to_string);
     let _ = Output::Stderr.write(Level::Error, &json::line("panic", &caller, &message, None));
 }
 

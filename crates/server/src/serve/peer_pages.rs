@@ -94,8 +94,7 @@ impl PeerPages {
             (&Method::GET, "/version") => json().body(self.version_page()),
             (&Method::GET, ORIGIN_PATH) if self.record.cluster.is_some() => {
                 let last_term = self.sources.get().map_or(0, |sources| (sources.last_term)());
-                let removed =
-                    self.sources.get().map(|sources| (sources.removed)()).unwrap_or_default();
+                let removed = self.sources.get().map_or_default(|sources| (sources.removed)());
                 let page = serde_json::to_string(&OriginPage {
                     record: Record::clone(&self.record),
                     last_term,

@@ -133,7 +133,7 @@ impl Takeover<'_> {
     }
 
     fn state_of(&self, id: u64) -> String {
-        let why = self.failures.get(&id).map(|why| format!(" ({why})")).unwrap_or_default();
+        let why = self.failures.get(&id).map_or_default(|why| format!(" ({why})"));
         match self.view.relation(id) {
             Relation::Silent => return format!("does not answer{why}"),
             Relation::Unreachable => return format!("is migrated, but cannot be reached{why}"),

@@ -115,7 +115,7 @@ pub(crate) async fn probe(peer_urls: &[String], tls: &Tls) -> Peer {
 pub(crate) async fn members_of_etcd(peer_urls: &[String], tls: &Tls) -> Vec<u64> {
     let page = at_any_url(peer_urls, PROBE_TIMEOUT, |url| get(url, tls, ORIGIN_PATH)).await;
     let record = page.ok().flatten().and_then(|page| Record::parse(&page));
-    record.map(|record| record.etcd_members).unwrap_or_default()
+    record.map_or_default(|record| record.etcd_members)
 }
 
 /// The report of a member that waits, after a handshake with it. This tells that member nothing.
@@ -232,7 +232,7 @@ async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result
                 let members = get(url, tls, "/members").await?.unwrap_or_default();
                 let members: Vec<Member> = serde_json::from_str(&members)?;
                 let member = members.into_iter().find(|member| member.id == id);
-                Ok(PeerEvent::Etcd(id, member.map(|member| member.client_urls).unwrap_or_default()))
+                Ok(PeerEvent::Etcd(id, member.map_or_default(|member| member.client_urls)))
             }
         };
     }
@@ -247,7 +247,7 @@ async fn ask_once(id: u64, url: &str, tls: &Tls, own: &PeerReport) -> io::Result
     }
     let members = found.members.members.into_iter().map(|(id, member)| Member {
         id: id.0,
-        peer_urls: member.address.as_deref().map(crate::service::urls_of).unwrap_or_default(),
+        peer_urls: member.address.as_deref().map_or_default(crate::service::urls_of),
         is_learner: member.kind == MemberKind::Learner,
         name: String::new(),
         client_urls: Vec::new(),

@@ -163,7 +163,7 @@ pub(super) async fn serve_page(
                 sleep(PAGE_TIMEOUT).await;
             }
             let body = Limited::new(body, BODY_BYTES_MAX).collect().await.ok();
-            let body = body.map(http_body_util::Collected::to_bytes).unwrap_or_default();
+            let body = body.map_or_default(http_body_util::Collected::to_bytes);
             let (status, text) =
                 page(head.uri.path_and_query().map_or("", |it| it.as_str()), &body);
             Response::builder().status(status).body(Full::new(Bytes::from(text)))

@@ -348,7 +348,7 @@ async fn users(count: usize) {
 
 async fn connections(count: usize) {
     // On a slow machine, the timers of all connections could expire during a measurement.
-    let day = Duration::from_secs(24 * 3600);
+    let day = Duration::from_hours(24);
     let (first_word, write_timeout, ping_interval) = (day, day, day);
     let limits =
         ConnectionLimits { first_word, write_timeout, ping_interval, ..Default::default() };

@@ -331,7 +331,7 @@ impl Cluster<'_> {
         let running = self.members.values().filter_map(|member| member.running.as_ref());
         let rafts = running.map(|running| running.node().raft());
         let newest = rafts.max_by_key(|raft| (raft.role() == Role::Leader, raft.term()));
-        let newest = newest.map(|raft| raft.membership().clone()).unwrap_or_default();
+        let newest = newest.map_or_default(|raft| raft.membership().clone());
         if newest.voters.is_empty() { self.initial.clone() } else { newest }
     }
 

@@ -48,7 +48,7 @@ impl<'a> Divergence<'a> {
         } else {
             Some(cluster.main_group())
         };
-        let replicas = group.map(|group| cluster.data_replicas(group)).unwrap_or_default();
+        let replicas = group.map_or_default(|group| cluster.data_replicas(group));
         if let Some(&replica) = self.random.pick(&replicas) {
             if cluster.changed_programs.are_enabled && self.random.chance(1, 2) {
                 // A member that prepares its stop refuses requests, as a diverged one does.

@@ -40,7 +40,7 @@ impl<A: Database> Default for InDatabase<A> {
 impl<A: Database> Drop for InDatabase<A> {
     fn drop(&mut self) {
         if let Some(state) = &self.state
-            && let mut replica = state.replica.write()
+            && let mut replica = state.write()
             && replica.is_ok()
         {
             *replica = Err("the member has stopped".into());
@@ -216,7 +216,7 @@ fn change<A: Database, T>(
     state: &State<A>,
     change: impl FnOnce(&mut Replica<A>) -> Result<T, String>,
 ) -> Result<T, String> {
-    let mut locked = state.replica.write();
+    let mut locked = state.write();
     let changed = change(locked.as_mut().map_err(|why| why.clone())?);
     changed.inspect_err(|why| *locked = Err(why.clone()))
 }

@@ -120,7 +120,7 @@ impl<A: App> Store<A> for InMemory<A> {
         self.checks = None;
         state.facts.lock().bytes = bytes.len();
         // The old state is freed without the lock.
-        let _old = std::mem::replace(&mut *state.replica.write(), Ok(replica));
+        let _old = std::mem::replace(&mut *state.write(), Ok(replica));
         Ok(())
     }
 }

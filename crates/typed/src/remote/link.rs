@@ -129,7 +129,7 @@ impl Link {
     }
 
     pub(super) fn take_output(&mut self) -> Vec<u8> {
-        self.connection.as_mut().map(|it| std::mem::take(&mut it.output)).unwrap_or_default()
+        self.connection.as_mut().map_or_default(|it| std::mem::take(&mut it.output))
     }
 
     /// When to call [`Link::advance`].

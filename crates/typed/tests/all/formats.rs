@@ -79,7 +79,7 @@ fn failures<W: App<Command: Default>, R: App>(agreed: u32) -> [String; 2] {
     let [mut applying, mut restoring] = [(); 2].map(|()| Typed::<R>::new());
     apply(&mut applying, &command);
     let _ = restoring.restore(&mut &*read(writer.snapshot()).unwrap());
-    [applying, restoring].map(|it| it.failure().map(|failure| failure.why).unwrap_or_default())
+    [applying, restoring].map(|it| it.failure().map_or_default(|failure| failure.why))
 }
 
 #[test]

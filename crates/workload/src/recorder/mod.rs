@@ -103,7 +103,7 @@ impl SimRecorder {
             Property::ReadIsFresh => "readsAreFresh".to_owned(),
             _ => name[..1].to_lowercase() + &name[1..],
         };
-        let kind = failure.stall.map(|_| failure.kind() + ": ").unwrap_or_default();
+        let kind = failure.stall.map_or_default(|_| failure.kind() + ": ");
         let text = for_page(&(kind + &failure.detail));
         self.about.insert("failure".to_owned(), json!({ "property": property, "text": text }));
         self.recording.broken(at_us, &property, &text);

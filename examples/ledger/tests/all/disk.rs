@@ -1,6 +1,7 @@
 //! A file in memory for redb, which loses and tears unsynced writes in a power cut.
 
 use driftless_sim::random::Random;
+use redb::BackendError;
 use std::io;
 use std::sync::{Arc, Mutex};
 
@@ -61,18 +62,19 @@ impl Disk {
 }
 
 impl redb::StorageBackend for Disk {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().unwrap().bytes.len() as u64)
     }
 
-    fn read(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let file = self.0.lock().unwrap();
-        let bytes = file.bytes.get(offset as usize..offset as usize + len);
-        Ok(bytes.ok_or(io::ErrorKind::UnexpectedEof)?.to_vec())
+        let bytes = file.bytes.get(offset as usize..offset as usize + out.len());
+        out.copy_from_slice(bytes.ok_or(io::Error::from(io::ErrorKind::UnexpectedEof))?);
+        Ok(())
     }
 
     /// The length is durable at once, so a later cut cannot go back to the sync before it.
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         let File { bytes, synced, .. } = &mut *self.0.lock().unwrap();
         synced.clear();
         bytes.truncate(len as usize);
@@ -80,7 +82,7 @@ impl redb::StorageBackend for Disk {
         Ok(())
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         let File { bytes, unsynced, .. } = &mut *self.0.lock().unwrap();
         let place = &mut bytes[offset as usize..][..data.len()];
         unsynced.push((offset as usize, place.to_vec()));
@@ -88,7 +90,7 @@ impl redb::StorageBackend for Disk {
         Ok(())
     }
 
-    fn sync_data(&self, _eventual: bool) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         let File { synced, unsynced, .. } = &mut *self.0.lock().unwrap();
         *synced = std::mem::take(unsynced);
         Ok(())

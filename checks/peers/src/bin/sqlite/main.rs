@@ -3,10 +3,11 @@
 //!
 //!     sqlite inserts [ROUNDS]
 //!     sqlite large MEGABYTES [ROUNDS]
+//!
+//! The program of the package in `hiqlite/` must be in the same folder.
 
 mod member;
 mod with_driftless;
-mod with_hiqlite;
 
 use driftless_harness::{Cluster, Process};
 use std::collections::BTreeMap;
@@ -19,8 +20,10 @@ fn main() {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let number = |text: &str| text.parse::<u64>().expect("a number");
     match arguments[..] {
-        ["member", system, id, peers, clients, is_replacement] => {
-            member::run(system, number(id), peers, clients, is_replacement == "true");
+        ["member", "driftless", id, peers, _, is_replacement] => {
+            let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+            let started = with_driftless::start(number(id), peers, is_replacement == "true");
+            member::answer(&runtime, started);
         }
         ["inserts"] => compare(3, &SYSTEMS, inserts),
         ["inserts", rounds] => compare(number(rounds), &SYSTEMS, inserts),
@@ -122,8 +125,11 @@ impl Members {
         let (peers, clients) = (self.cluster.peers(), self.cluster.clients());
         let arguments =
             ["member", self.system, &id.to_string(), &peers, &clients, &is_replacement.to_string()];
-        let command =
-            self.cluster.command(std::env::current_exe().expect("this program"), &arguments);
+        let mut program = std::env::current_exe().expect("this program");
+        if self.system != "driftless" {
+            program.set_file_name("hiqlite-member");
+        }
+        let command = self.cluster.command(program, &arguments);
         self.processes.insert(id, Process::spawn_interactive(command));
     }
 

@@ -1,6 +1,5 @@
 //! The process of a member, which answers the requests of `main.rs` on its standard input.
 
-use crate::{with_driftless, with_hiqlite};
 use driftless_peers::percentile_99;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -29,22 +28,7 @@ pub(crate) trait System: Clone + Send + Sync + 'static {
     fn special(&self, request: &str) -> impl Future<Output = ()> + Send;
 }
 
-pub(crate) fn run(system: &str, id: u64, peers: &str, clients: &str, is_replacement: bool) {
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    if system == "driftless" {
-        answer(&runtime, with_driftless::start(id, peers, is_replacement));
-    } else {
-        let starting = runtime.spawn(with_hiqlite::start(
-            id,
-            peers.into(),
-            clients.into(),
-            system != "hiqlite",
-        ));
-        answer(&runtime, with_hiqlite::Starting::new(starting));
-    }
-}
-
-fn answer(runtime: &tokio::runtime::Runtime, system: impl System) {
+pub(crate) fn answer(runtime: &tokio::runtime::Runtime, system: impl System) {
     let mut working = None;
     for line in std::io::stdin().lines() {
         let line = line.expect("a request");

@@ -22,6 +22,7 @@ pub(super) fn add_all(record: &mut Record) {
     keys(session);
     leases_and_locks(session);
     backups(session);
+    past_and_usage(session);
     follow(session);
     benchmarks(session);
     alarm(session);
@@ -96,6 +97,22 @@ fn backups(session: &mut Session<'_>) {
         session.run("snapshot restore snapshot.db --data-dir from-snapshot --replace label");
         session.run("backup restore backup --data-dir from-backup --replace label");
     }
+}
+
+/// The backup adds the times of changes.
+fn past_and_usage(session: &mut Session<'_>) {
+    // 0.1.7 does not have these commands.
+    if !session.has("revert") {
+        return;
+    }
+    session.run("put BINARY BINARY");
+    let revision = session.run("put deleted value")["revision"].clone();
+    session.run("usage");
+    session.run("del deleted --from-key");
+    session.run("history deleted --from-key");
+    session.run("history key --backup backup");
+    session.run(&format!("revert deleted --from-key --to-revision {revision}"));
+    session.run(&format!("revert deleted --from-key --to-revision {revision} --apply"));
 }
 
 /// A second cluster, which consists of n5, takes over from the first.

@@ -157,7 +157,7 @@ fn certificate() {
 
 /// Writes a key, and a certificate that is valid for a year and expires in this many days.
 fn write_certificate(file: &Path, days_left: u32) {
-    const DAY: Duration = Duration::from_secs(24 * 3600);
+    const DAY: Duration = Duration::from_hours(24);
     let now = rcgen::date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().expect("after 1970");
     let end = now + DAY * days_left;
     let mut parameters = rcgen::CertificateParams::new(["localhost".to_owned()]).expect("a name");

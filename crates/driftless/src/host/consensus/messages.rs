@@ -52,14 +52,12 @@ impl HostConsensus {
                     MemberEvent::LeaderReply(to, *reply)
                 }
                 ApplicationMessage::Snapshot(reply) => {
-                    let applied =
-                        self.core.node(group).map(Node::applied_position).unwrap_or_default();
+                    let applied = self.core.node(group).map_or_default(Node::applied_position);
                     member.front.snapshot_demands.add(applied.index, reply);
                     MemberEvent::Snapshot
                 }
                 ApplicationMessage::NewFile(reply) => {
-                    let applied =
-                        self.core.node(group).map(Node::applied_position).unwrap_or_default();
+                    let applied = self.core.node(group).map_or_default(Node::applied_position);
                     member.front.file_demands.add(applied.index, reply);
                     MemberEvent::NewFile
                 }

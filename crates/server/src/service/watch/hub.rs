@@ -56,7 +56,7 @@ pub(super) struct Delivery {
     pub(super) revision: i64,
     /// Encoded fields of a response. They are copies, because the original events share memory
     /// with others that were read together, and a queue may be kept for long.
-    pub(super) events: SmallVec<[Bytes; 1]>,
+    pub(super) events: SmallVec<Bytes, 1>,
 }
 
 /// The queue of a stream.

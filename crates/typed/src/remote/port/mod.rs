@@ -208,7 +208,7 @@ impl Port {
         self.read_on(now, id, member);
         self.share_budget(now, member);
         self.deliver_to(now, id, member);
-        self.connections.get_mut(&id).map(|it| it.output.take()).unwrap_or_default()
+        self.connections.get_mut(&id).map_or_default(|it| it.output.take())
     }
 
     /// Continues with the input of a connection that has room again.

@@ -139,5 +139,5 @@ impl Timeouts {
 
 /// A configured timeout may exceed the range of an [`Instant`]: a year is enough.
 fn after(since: Instant, timeout: Duration) -> Instant {
-    since + timeout.min(Duration::from_secs(365 * 24 * 3600))
+    since + timeout.min(Duration::from_hours(365 * 24))
 }

@@ -410,7 +410,7 @@ fn cancel_reason(status: &Status) -> String {
 /// Events of complete revisions for one watcher.
 #[derive(Default)]
 struct Batch {
-    events: SmallVec<[Bytes; 1]>,
+    events: SmallVec<Bytes, 1>,
     bytes: usize,
     /// The revision in the response's header.
     revision: i64,
