@@ -18,7 +18,8 @@ const MACHINE_IS_IDLE: &str = "the node does not use the state machine before it
 /// # Invariants
 ///
 /// - At most one job has the state machine, and at most one job has the snapshots.
-/// - Work on the snapshots runs in the order of its arrival. A comparison runs only while no such work waits.
+/// - Work on the snapshots runs in the order of its arrival. It takes turns with the steps of a comparison, for
+///   which the replay of a starting member waits.
 pub(super) struct Jobs {
     slot: Slot,
     /// `None` while a job has the state machine.
@@ -27,6 +28,7 @@ pub(super) struct Jobs {
     snapshots: Option<Box<Snapshots>>,
     waiting: VecDeque<Work>,
     comparison: Comparison,
+    is_comparison_next: bool,
 }
 
 /// A comparison of states is done in steps, so that it delays no snapshot for long. `total_us` is the time
@@ -51,6 +53,7 @@ impl Jobs {
             snapshots: Some(Box::new(snapshots)),
             waiting: VecDeque::new(),
             comparison: Comparison::None,
+            is_comparison_next: false,
         }
     }
 
@@ -171,9 +174,14 @@ impl Jobs {
 
     fn take_work(&mut self) -> Option<Work> {
         assert!(!matches!(self.comparison, Comparison::Running { .. }), "a step has not reported");
-        if let Some(work) = self.waiting.pop_front() {
+        let is_step_due =
+            self.is_comparison_next && matches!(self.comparison, Comparison::Waiting { .. });
+        if !is_step_due && let Some(work) = self.waiting.pop_front() {
+            self.is_comparison_next = true;
             return Some(work);
         }
+
+        self.is_comparison_next = false;
         let comparison = std::mem::replace(&mut self.comparison, Comparison::None);
         let Comparison::Waiting { mut job, total_us } = comparison else { return None };
         self.comparison = Comparison::Running { total_us };

@@ -4,5 +4,6 @@
 mod campaigns;
 mod fixed_scenarios;
 mod recordings;
+mod slow_hosts;
 mod store;
 mod witnesses;
