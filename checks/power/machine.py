@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeVar
 
 VOLUMES = (Path("first"), Path("second"))
 TIMEOUT_S = 60
@@ -23,7 +22,6 @@ EXT4_GOING_FLAGS_LOGFLUSH = 1
 EXT4_GOING_FLAGS_NOLOGFLUSH = 2
 
 Process = subprocess.Popen[bytes]
-Found = TypeVar("Found")
 
 
 class Failure(Exception):
@@ -100,7 +98,7 @@ class Machine:
         self.has_blown_fuse |= any(process.poll() == -signal.SIGKILL for process in self.running)
         return self.has_blown_fuse
 
-    def wait_for(self, servers: list[Process], attempt: Callable[[], Found | None]) -> Found | None:
+    def wait_for[Found](self, servers: list[Process], attempt: Callable[[], Found | None]) -> Found | None:
         """Repeats `attempt` until it has a result. Returns `None` if the fuse kills one of the servers first."""
         deadline = time.monotonic() + TIMEOUT_S
         while (found := attempt()) is None:

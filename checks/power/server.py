@@ -182,7 +182,7 @@ class Member:
             connection.request("POST", f"/v3/kv/{method}", json.dumps(request))
             response = connection.getresponse()
             return dict(json.load(response)) if response.status == 200 else None
-        except (OSError, ValueError, http.client.HTTPException):
+        except OSError, ValueError, http.client.HTTPException:
             return None
         finally:
             connection.close()

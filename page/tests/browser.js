@@ -132,7 +132,7 @@ export class Browser {
 
   /** Waits for a condition, and returns its value. @param {string} expression @returns {Promise<any>} */
   async until(expression) {
-    for (const end = Date.now() + 60_000; Date.now() < end; ) {
+    for (const end = Date.now() + 60_000; Date.now() < end;) {
       const value = await this.evaluate(expression).catch(() => undefined);
       if (value) return value;
       await new Promise((resolve) => setTimeout(resolve, 20));

@@ -19,9 +19,8 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
-T = TypeVar("T")
 STARTED = time.monotonic()
 PATIENCE = int(os.environ.get("PATIENCE", 1))
 FAILURES = (OSError, http.client.HTTPException)
@@ -33,7 +32,7 @@ def say(text: str) -> None:
     print(f"{time.monotonic() - STARTED:6.1f}  {text}", flush=True)
 
 
-def until(seconds: float, what: str, condition: Callable[[], T | None], pause: float = 0.2) -> T:
+def until[T](seconds: float, what: str, condition: Callable[[], T | None], pause: float = 0.2) -> T:
     """Returns the first true result of `condition`."""
     end, failure = time.monotonic() + seconds * PATIENCE, ""
     while time.monotonic() < end:
@@ -71,7 +70,7 @@ def tls(ca: Path, certificate: Path, key: Path | None = None) -> ssl.SSLContext:
 
 
 class Machine:
-    def __init__(self, lab: "Lab", number: int) -> None:
+    def __init__(self, lab: Lab, number: int) -> None:
         self.lab, self.name, self.ip = lab, f"m{number}", f"10.0.0.{number}"
         self.root = lab.folder / self.name
         self.data = self.root / "var/lib/etcd"

@@ -54,7 +54,7 @@ class Cluster(ExitStack):
         self.pids = [0] * len(places)
 
     @contextmanager
-    def running(self) -> Iterator["Cluster"]:
+    def running(self) -> Iterator[Cluster]:
         with self:
             for i, place in enumerate(self.places):
                 self.callback(place.run, "rm", "-rf", "--", f"{place.folder}/m{i}", f"{place.folder}/m{i}.log")

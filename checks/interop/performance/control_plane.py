@@ -128,7 +128,7 @@ def finish(cluster: Cluster, process: subprocess.Popen[bytes]) -> Any:
         cluster.kill(i)
     try:
         return json.loads(process.communicate(timeout=BACKLOG_SECONDS_MAX)[0])
-    except (subprocess.TimeoutExpired, json.JSONDecodeError):
+    except subprocess.TimeoutExpired, json.JSONDecodeError:
         raise RuntimeError("the generator printed no report") from None
 
 

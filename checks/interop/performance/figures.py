@@ -20,7 +20,7 @@ class Figure(NamedTuple):
     unit: str = ""
 
 
-Figures = Generator[Figure, None, None]
+Figures = Generator[Figure]
 
 
 def print_figures(heading: str, ratio: str, names: Sequence[str], measured: Sequence[Sequence[Figure]]) -> None:

@@ -11,13 +11,12 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import Self, TypeVar
+from typing import Self
 
 FOLDER = Path(__file__).resolve().parent
 HOST = "127.0.0.1"
 NAME = "mymaster"
 WAIT_SECONDS = 90
-T = TypeVar("T")
 
 # Below the ephemeral range, so that no outgoing connection takes the port of a killed process.
 candidate_ports = iter(random.sample(range(20_000, 32_000), 1000))
@@ -42,7 +41,7 @@ def redisson(*arguments: object) -> list[str]:
     return ["java", *options, str(FOLDER / "RedissonClients.java"), *map(str, arguments)]
 
 
-def until(what: str, attempt: Callable[[], T | None]) -> T:
+def until[T](what: str, attempt: Callable[[], T | None]) -> T:
     """The first result of `attempt` that is true."""
     deadline = time.monotonic() + WAIT_SECONDS
     while not (result := attempt()):

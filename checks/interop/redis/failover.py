@@ -38,7 +38,7 @@ from redis.exceptions import LockNotOwnedError, TryAgainError
 from redis.retry import Retry
 from redis.sentinel import MasterNotFoundError, Sentinel
 
-from clusters import HOST, NAME, Cluster, Driftless, Redis, T, addresses, print_table, redisson, until
+from clusters import HOST, NAME, Cluster, Driftless, Redis, addresses, print_table, redisson, until
 
 FAULTS = ["SIGKILL", "SIGSTOP"] * 2
 # The timeout of each client of a workload. Two clients leave a suspended leader, and the third waits until it resumes.
@@ -107,7 +107,7 @@ class Workload(ABC):
                     self.unexpected.add(repr(cause))
             time.sleep(0.1)
 
-    def read(self, query: Callable[[], T]) -> T:
+    def read[T](self, query: Callable[[], T]) -> T:
         """Repeats a query until it is answered."""
 
         def attempt() -> tuple[T] | None:
@@ -192,7 +192,7 @@ class Limiter(Workload):
 class Locks(Workload):
     """The clients compete for one lock, and record when they are entitled to it."""
 
-    def __init__(self, name: str, clients: list[T], create: Callable[[T, str, int], Any]) -> None:
+    def __init__[T](self, name: str, clients: list[T], create: Callable[[T, str, int], Any]) -> None:
         super().__init__(name)
         self.clients = clients
         self.create = create
@@ -213,7 +213,7 @@ class Locks(Workload):
                 self.holds.append((begun, min(time.monotonic(), expiry)))
             try:
                 lock.release()
-            except (LockNotOwnedError, pottery.ReleaseUnlockedLock, redis_lock.NotAcquired):
+            except LockNotOwnedError, pottery.ReleaseUnlockedLock, redis_lock.NotAcquired:
                 if time.monotonic() < expiry:
                     self.lost.append(self.name)
             # These locks have no queue. Without a random pause of a few round trips, two clients that are answered
@@ -252,7 +252,7 @@ class RedissonLock:
         print(seconds, self.key, file=self.process.stdin, flush=True)
         answer: str = self.process.stdout.readline().strip()
         if "IllegalMonitorStateException" in answer:
-            raise LockNotOwnedError(answer)  # type: ignore[no-untyped-call]
+            raise LockNotOwnedError(answer)
         if answer not in ("true", "false", "null"):
             raise redis.ConnectionError(answer)
         return answer

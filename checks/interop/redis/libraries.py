@@ -40,7 +40,7 @@ def check_python_redis_lock(cluster: Driftless) -> None:
         client = redis.Redis(HOST, port)
         for _ in range(10):
             with redis_lock.Lock(client, "lock", expire=600):
-                client.set("protected", int(client.get("protected") or 0) + 1)  # type: ignore[arg-type]
+                client.set("protected", int(client.get("protected") or 0) + 1)
 
     with ThreadPoolExecutor() as pool:
         list(pool.map(work, cluster.ports))

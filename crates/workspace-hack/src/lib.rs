@@ -4,3 +4,5 @@
 //! package is a default member of the workspace, so the command gets the features that the tests
 //! need. `cargo xtask readme` checks that none is missing. `cargo install` and the release do not
 //! include this package.
+
+use {driftless_checker as _, driftless_server as _, hdrhistogram as _};

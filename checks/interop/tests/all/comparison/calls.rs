@@ -160,7 +160,7 @@ impl Member {
                 .await
                 .map(Answer::Leases),
             Call::Members => self
-                .unary("/etcdserverpb.Cluster/MemberList", PbMemberListRequest {})
+                .unary("/etcdserverpb.Cluster/MemberList", PbMemberListRequest::default())
                 .await
                 .map(Answer::Members),
             Call::Status => self

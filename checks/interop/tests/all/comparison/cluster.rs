@@ -107,7 +107,7 @@ struct Server<'a> {
 impl<'a> Server<'a> {
     async fn of(member: &'a Member) -> Self {
         let list: PbMemberListResponse = member
-            .unary("/etcdserverpb.Cluster/MemberList", PbMemberListRequest {})
+            .unary("/etcdserverpb.Cluster/MemberList", PbMemberListRequest::default())
             .await
             .expect("member answers");
         let mut founders = list.members;

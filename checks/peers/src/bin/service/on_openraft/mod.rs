@@ -64,8 +64,10 @@ pub async fn set(connection: &Connection, key: String, value: String) -> Result<
     Ok(decode(&connection.call_until_answered(encode(&Set { key, value })?).await)?)
 }
 
-fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
-    postcard::to_extend(value, Vec::with_capacity(128)).map_err(io::Error::other)
+fn encode<T: Serialize>(value: &T) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::with_capacity(128);
+    postcard::to_extend(value, &mut bytes).map_err(io::Error::other)?;
+    Ok(bytes)
 }
 
 fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {

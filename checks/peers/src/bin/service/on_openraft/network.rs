@@ -7,7 +7,7 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, VoteRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, StreamAppendResult, VoteRequest,
     VoteResponse,
 };
 use openraft::type_config::alias::{SnapshotMetaOf, VoteOf};
@@ -33,7 +33,10 @@ pub async fn listen(address: &str, raft: Raft) -> io::Result<()> {
 
 async fn answer(raft: Raft, request: Vec<u8>) -> io::Result<Vec<u8>> {
     match decode(&request)? {
-        Request::Append(rpc) => encode(&raft.append_entries(rpc).await.map_err(io::Error::other)?),
+        Request::Append(rpc) => {
+            let result = raft.append_entries(rpc).await.map_err(io::Error::other)?;
+            encode::<StreamAppendResult<Types>>(&result.map_err(Into::into))
+        }
         Request::Vote(rpc) => encode(&raft.vote(rpc).await.map_err(io::Error::other)?),
         Request::Snapshot(vote, meta, snapshot) => {
             let installed = raft.install_full_snapshot(vote, Snapshot { meta, snapshot }).await;
@@ -60,6 +63,14 @@ impl Peer {
         let reply = async { decode(&reply?.await.map_err(io::Error::other)?) };
         Box::pin(async { reply.await.map_err(|error| Unreachable::new(&error).into()) })
     }
+
+    fn append(
+        &self,
+        rpc: AppendEntriesRequest<Types>,
+    ) -> BoxFuture<'static, Reply<AppendResult<Types>>> {
+        let reply = self.call::<StreamAppendResult<Types>>(Request::Append(rpc));
+        Box::pin(async { Ok(reply.await?.map_err(Into::into)) })
+    }
 }
 
 impl RaftNetworkV2<Types> for Peer {
@@ -69,24 +80,19 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Reply<AppendEntriesResponse<Types>> {
-        self.call(Request::Append(rpc)).await
+    ) -> Reply<AppendResult<Types>> {
+        self.append(rpc).await
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, Reply<BoxStream<'s, Reply<StreamAppendResult<Types>>>>>
+    ) -> BoxFuture<'s, Reply<BoxStream<'s, Reply<AppendResult<Types>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
-        let replies = input.map(|rpc| {
-            let previous = rpc.prev_log_id;
-            let last = rpc.entries.last().map(|entry| entry.log_id).or(previous);
-            let reply = self.call::<AppendEntriesResponse<Types>>(Request::Append(rpc));
-            async move { Ok(reply.await?.into_stream_result(previous, last)) }
-        });
+        let replies = input.map(|rpc| self.append(rpc));
         Box::pin(future::ok(replies.buffered(APPENDS_IN_FLIGHT_MAX).boxed()))
     }
 
