@@ -265,7 +265,10 @@ describe("the page of a member", { skip }, () => {
       );
       assert.ok(Math.max(...widths) < 72, String(widths));
 
-      const id = await browser.evaluate(`fetch("status").then((it) => it.json()).then((it) => it.observer)`);
+      // Only a leader applies its own removal. A follower stops when it is refused, and then does not answer.
+      const { members } = await fetch(`${other.members[2].client}/status`).then((it) => it.json());
+      const { id, client_urls } = members.find((/** @type {any} */ it) => it.facts?.role === "leader");
+      await open(client_urls[0]);
       await other.call("cluster/member/remove", { ID: String(BigInt(`0x${id}`)) }, /not found/);
       await browser.until(has("h1", "This member was removed"));
     } finally {
