@@ -239,6 +239,30 @@ async fn a_read_within_a_read_passes_a_waiting_command() {
 }
 
 #[tokio::test]
+async fn overlapping_reads_do_not_keep_a_command_waiting() {
+    driftless_harness::limit_test_time();
+    let cluster = LocalCluster::start(1, |_| Typed::<Library>::new()).unwrap();
+    let member = cluster.leader().await.with_timeout(Duration::from_secs(20));
+    member.call(Order::Reply(0)).await.unwrap();
+
+    // Each thread reads until it sees the second command.
+    let (began, has_begun) = mpsc::channel();
+    for _ in 0..8 {
+        let (reader, began) = (member.reader().clone(), began.clone());
+        std::thread::spawn(move || {
+            let slowly = |library: &Library| {
+                let _ = began.send(());
+                std::thread::sleep(Duration::from_millis(20));
+                library.commands
+            };
+            while reader.read(slowly) == Ok(1) {}
+        });
+    }
+    assert_eq!(has_begun.iter().take(16).count(), 16);
+    assert_eq!(member.call(Order::Reply(0)).await, Ok(Bytes::new()));
+}
+
+#[tokio::test]
 async fn a_local_client_sees_time_and_timers_and_fails_over() {
     driftless_harness::limit_test_time();
     let mut cluster = LocalCluster::start(3, |_| Typed::<Library>::with_queries()).unwrap();
