@@ -67,10 +67,9 @@ impl Loader {
         checked_after: i64,
     ) -> Result<Self, BackupError> {
         let invalid = |bucket, what| file.damaged(SchemaError::Invalid { bucket, what });
-        let temporary = value_file::without_thread(values_directory);
-        let storage = in_place.cloned().map_or(Arc::clone(&temporary), |values| values);
         let mut builder = StoreBuilder::new();
-        builder.evict_values_to(storage, RESIDENT_BYTES_MAX);
+        builder.keep_values_in(value_file::temporary(values_directory), RESIDENT_BYTES_MAX);
+        builder.leave_values_in(in_place.map(|values| Arc::clone(values) as _));
 
         let mut last = checked_after;
         file.versions(i64::MAX, |version, offset| {
@@ -87,7 +86,7 @@ impl Loader {
             }
         })?;
         // Later values are not in the database.
-        builder.evict_values_to(temporary, RESIDENT_BYTES_MAX);
+        builder.leave_values_in(None);
 
         let revision = file.read(schema::revision)?;
         if revision >= REVISION_MAX {

@@ -4,7 +4,7 @@
 //! longer than all the rest of the load.
 
 use crate::BackupError;
-use driftless_kv::{StoredValues, ValueStorage};
+use driftless_kv::{StoredValues, ValueSource};
 use rustix::fs::{Mode, OFlags, openat};
 use std::collections::VecDeque;
 use std::fs::File;
@@ -31,7 +31,7 @@ pub(crate) fn check_no_damage_is_known(snap: &Path) -> Result<(), BackupError> {
     Ok(())
 }
 
-/// The storage of a builder that gets all of its values from one database. The database must not change afterwards.
+/// The source of a builder that gets all of its values from one database. The database must not change afterwards.
 pub(crate) struct DatabaseValues {
     file: Arc<File>,
     /// The folder of the database. A takeover moves it.
@@ -51,8 +51,8 @@ impl DatabaseValues {
     }
 }
 
-impl ValueStorage for DatabaseValues {
-    fn write(&self, values: &[u8]) -> Option<Arc<dyn StoredValues>> {
+impl ValueSource for DatabaseValues {
+    fn evict(&self, values: &[u8]) -> Arc<dyn StoredValues> {
         let mut resident = self.resident.lock().expect("no thread has panicked");
         let (mut places, mut from) = (Vec::new(), 0);
         while from < values.len() {
@@ -63,15 +63,7 @@ impl ValueStorage for DatabaseValues {
             from += length;
         }
         let (file, folder) = (Arc::clone(&self.file), Arc::clone(&self.folder));
-        Some(Arc::new(Evicted { file, folder, places: places.into() }))
-    }
-
-    fn request_transfer(&self) {}
-
-    fn request_load(&self) {}
-
-    fn snapshot_lost(&self, _: io::Error) -> ! {
-        unreachable!("a builder restores no snapshot")
+        Arc::new(Evicted { file, folder, places: places.into() })
     }
 }
 

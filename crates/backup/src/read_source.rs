@@ -59,7 +59,7 @@ impl Backup {
             return Ok(None);
         }
         let mut store = Store::new();
-        store.evict_values_to(value_file::without_thread(values), RESIDENT_BYTES_MAX);
+        store.keep_values_in(value_file::temporary(values), RESIDENT_BYTES_MAX);
         store.restore(&mut file).map_err(|error| failed(io::Error::other(error)))?;
         Ok(Some(Self {
             store,

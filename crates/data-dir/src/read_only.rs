@@ -1,14 +1,21 @@
 //! Checks the log in a data directory without changing it, while the member is stopped.
 
+use crate::value_file;
 use driftless::internal::RealDisk;
 use driftless::raft::Membership;
+use driftless_kv::Store;
 use driftless_node::codec::BootstrapId;
-use driftless_node::log::{Disk, DiskFile, Identity, Log, OpenError, VerifyReport, verify};
+use driftless_node::log::{
+    Disk, DiskFile, Identity, Log, OpenError, Recovered, SnapshotReader, SnapshotStore,
+    VerifyReport, verify,
+};
+use driftless_node::{SnapshotDone, SnapshotPort};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Why a data directory cannot be checked.
 #[derive(Debug, thiserror::Error)]
@@ -36,7 +43,27 @@ pub enum VerifyError {
 
 /// The content of a data directory, and any damage. `wal_dir` replaces the `--wal-dir` that the directory has recorded.
 pub fn verify_log(directory: &Path, wal_dir: Option<&Path>) -> Result<VerifyReport, VerifyError> {
-    Ok(verify(&ReadOnly::open(directory, wal_dir)?))
+    let disk = ReadOnly::open(directory, wal_dir)?;
+    let mut report = verify(&disk);
+    if report.is_whole() {
+        report
+            .problems
+            .extend(report.groups.iter().find_map(|group| problem_of_values(&disk, group)));
+    }
+    Ok(report)
+}
+
+/// Reads all values that the checkpoint of a server refers to. It needs memory for the keys.
+fn problem_of_values(disk: &ReadOnly, group: &Recovered) -> Option<String> {
+    let (snapshots, meta) = (SnapshotStore::opened(disk.clone()), group.snapshot.as_ref()?);
+    snapshots.read(group.group, meta.last).ok().filter(SnapshotReader::is_checkpoint)?;
+
+    let mut store = Store::new();
+    store.keep_values_in(value_file::to_verify(&disk.directory), 0);
+    match SnapshotPort::new(snapshots, group.group).load(meta, &mut store) {
+        SnapshotDone::Loaded { result } => result.err(),
+        _ => unreachable!("a load has no other result"),
+    }
 }
 
 /// Why the segments in `folder` cannot be opened as the log of the locked directory `files`.
@@ -64,12 +91,13 @@ pub(crate) fn has_founded_alone(files: &Path) -> bool {
 }
 
 /// A data directory that is only read.
+#[derive(Clone)]
 struct ReadOnly {
     directory: PathBuf,
     /// The folder with the segments.
     log: PathBuf,
     /// Prevents the member from starting meanwhile.
-    _lock: Option<File>,
+    _lock: Option<Arc<File>>,
 }
 
 impl ReadOnly {
@@ -91,7 +119,7 @@ impl ReadOnly {
         let moved = log.as_ref().and_then(|recorded| Some(wal_dir?.join(recorded.file_name()?)));
         let log = moved.or(log).unwrap_or_else(|| directory.clone());
         log.metadata().map_err(|error| VerifyError::LogMissing(log.clone(), error))?;
-        Ok(Self { directory, log, _lock: lock })
+        Ok(Self { directory, log, _lock: lock.map(Arc::new) })
     }
 }
 

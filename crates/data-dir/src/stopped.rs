@@ -33,10 +33,12 @@ pub struct StoppedMember {
     found: Recovered,
     replay: Replay,
     store: Store,
+    /// It keeps the value file open for the store.
+    _snapshots: SnapshotPort<RealDisk>,
 }
 
 impl StoppedMember {
-    /// Opens the log in `files`, and loads its snapshot. Older values go to a temporary file there.
+    /// Opens the log in `files`, and loads its snapshot. The values of later entries go to free pages of the value file.
     pub fn open(files: &Path) -> Result<Self, StoppedError> {
         if !RealDisk::is_at(files) {
             return Err(OpenError::NotFound.into());
@@ -48,22 +50,23 @@ impl StoppedMember {
             return Err(damaged(format!("entry {position} is damaged")));
         }
         let mut store = Store::new();
-        store.evict_values_to(value_file::without_thread(files), RESIDENT_BYTES_MAX);
+        store.keep_values_in(value_file::of_stopped_member(files), RESIDENT_BYTES_MAX);
+        let snapshots = SnapshotStore::open(disk).map_err(OpenError::Io)?;
+        let mut snapshots = SnapshotPort::new(snapshots, found.group);
         let mut sidecar = driftless::Bytes::new();
         // A witness has no file for its snapshot.
         let has_file = !found.membership.is_witness(identity.node_id);
         if let Some(meta) =
             found.snapshot.as_ref().filter(|it| has_file && it.last > Position::ZERO)
         {
-            let snapshots = SnapshotStore::open(disk).map_err(OpenError::Io)?;
-            sidecar = match SnapshotPort::new(snapshots, found.group).load(meta, &mut store) {
+            sidecar = match snapshots.load(meta, &mut store) {
                 SnapshotDone::Loaded { result: Ok(Some(sidecar)) } => sidecar,
                 SnapshotDone::Loaded { result: Err(why) } => return Err(damaged(why)),
                 _ => return Err(damaged("the snapshot is missing")),
             };
         }
         let replay = Replay::new(&found, &sidecar).ok_or(damaged("the snapshot is invalid"))?;
-        Ok(Self { log, identity, found, replay, store })
+        Ok(Self { log, identity, found, replay, store, _snapshots: snapshots })
     }
 
     /// The owner of the directory.
@@ -112,15 +115,6 @@ impl StoppedMember {
         let reader = self.store.reader();
         while reader.sweep() | reader.transfer_values() {}
         Ok(())
-    }
-
-    /// Copies the values of the snapshot to the temporary file, as far as the disk has space. This is for a caller
-    /// that reads them in another order, because each read of the snapshot verifies a whole block.
-    pub fn load_values(&self) {
-        let reader = self.store.reader();
-        while reader.resident_value_bytes() <= RESIDENT_BYTES_MAX as u64 && reader.load_values() {
-            while reader.transfer_values() {}
-        }
     }
 
     /// The command in an entry. It has no effect if it repeats an earlier one.

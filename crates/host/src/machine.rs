@@ -56,7 +56,7 @@ pub trait Machine: Send {
     fn apply(self: Box<Self>, node: &Node, job: ApplyJob) -> Applying;
 
     /// See [`SnapshotPort::load`].
-    fn load(&mut self, port: &SnapshotPort<GroupDisk>, meta: &SnapshotMeta) -> SnapshotDone;
+    fn load(&mut self, port: &mut SnapshotPort<GroupDisk>, meta: &SnapshotMeta) -> SnapshotDone;
 }
 
 /// Erases the type of `machine`.
@@ -123,7 +123,7 @@ impl<M: StateMachine> Machine for Erased<M> {
         })
     }
 
-    fn load(&mut self, port: &SnapshotPort<GroupDisk>, meta: &SnapshotMeta) -> SnapshotDone {
+    fn load(&mut self, port: &mut SnapshotPort<GroupDisk>, meta: &SnapshotMeta) -> SnapshotDone {
         port.load(meta, &mut self.machine)
     }
 }

@@ -5,11 +5,11 @@ use crate::auth::AuthTable;
 use crate::eviction::Eviction;
 use crate::history::Version;
 use crate::machine::Store;
-use crate::store::arena::SEGMENT_BYTES;
+use crate::store::arena::{Moved, SEGMENT_BYTES, Transfer};
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
 use crate::store::{At, StoreState};
-use crate::value_storage::ValueStorage;
+use crate::value_storage::{StoredValues, ValueStorage};
 use driftless_machine::StateMachine as _;
 use std::fmt;
 use std::sync::Arc;
@@ -22,6 +22,13 @@ pub struct StoreBuilder {
     /// Revision and position of the last version.
     last: (i64, i64),
     eviction: Option<Eviction>,
+    source: Option<Arc<dyn ValueSource>>,
+}
+
+/// A database that keeps the values that it has given to a builder.
+pub trait ValueSource: Send + Sync {
+    /// Finds `values` again, which are the oldest ones that were not evicted yet.
+    fn evict(&self, values: &[u8]) -> Arc<dyn StoredValues>;
 }
 
 /// Why a version or a lease cannot be added.
@@ -57,13 +64,18 @@ pub enum BuildError {
 impl StoreBuilder {
     /// An empty store.
     pub fn new() -> Self {
-        Self { state: StoreState::new(SEGMENT_BYTES), last: (1, 0), eviction: None }
+        Self { state: StoreState::new(SEGMENT_BYTES), last: (1, 0), eviction: None, source: None }
     }
 
-    /// Like [`Store::evict_values_to`], for the builder and its store. The builder moves the values
+    /// Like [`Store::keep_values_in`], for the builder and its store. The builder moves the values
     /// itself.
-    pub fn evict_values_to(&mut self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
-        self.eviction = Some(Eviction { storage, resident_bytes_max });
+    pub fn keep_values_in(&mut self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
+        self.eviction = Some(Eviction::new(storage, SEGMENT_BYTES, resident_bytes_max));
+    }
+
+    /// From now on, evicted values are not written, but read from `source`. Such a store has no checkpoints.
+    pub fn leave_values_in(&mut self, source: Option<Arc<dyn ValueSource>>) {
+        self.source = source;
     }
 
     /// Sets the users and roles.
@@ -111,10 +123,16 @@ impl StoreBuilder {
 
     /// Returns whether any values have moved.
     fn transfer_values(&mut self) -> bool {
-        let Some(Eviction { storage, resident_bytes_max }) = &self.eviction else { return false };
+        let Some(eviction) = &self.eviction else { return false };
         let arena = &mut self.state.versioned.arena;
-        let Some(transfer) = arena.next_transfer(*resident_bytes_max) else { return false };
-        let Some(moved) = transfer.execute(&**storage) else { return false };
+        let Some(transfer) = arena.next_transfer(eviction.resident_bytes_max) else { return false };
+        let moved = match (&transfer, &self.source) {
+            (Transfer::Store { values, .. }, Some(source)) => {
+                Some(Moved::Elsewhere(source.evict(values)))
+            }
+            _ => eviction.execute(&transfer),
+        };
+        let Some(moved) = moved else { return false };
         arena.complete_transfer(transfer, moved);
         true
     }
@@ -171,11 +189,7 @@ impl StoreBuilder {
         if compact_revision > self.state.compact_revision.max(0) {
             self.state.compact(compact_revision).expect("the revision exists and is not compacted");
         }
-        let store = Store::from_state(self.state);
-        if let Some(Eviction { storage, resident_bytes_max }) = self.eviction {
-            store.evict_values_to(storage, resident_bytes_max);
-        }
-        store
+        Store::from_state(self.state, self.eviction)
     }
 
     /// Removes the order in which leases were granted and users were changed from a store that is not

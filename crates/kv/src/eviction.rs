@@ -1,38 +1,64 @@
-//! Keeps only the newest values in memory. Older ones are evicted to a storage of the application, about a
+//! Keeps only the newest values in memory. Older ones are evicted to the [value file](crate::value_file), about a
 //! MiB at a time. Keys and revisions always stay in memory.
 //!
-//! The storage need not be durable: after a restart, the state is built from the snapshot and the
-//! log. Eviction has no effect on replies, snapshots or hashes.
+//! Eviction has no effect on replies, snapshots or hashes.
 
 use crate::store::StoreState;
+use crate::store::arena::{Moved, Transfer, page_bytes};
+use crate::value_file::ValueFile;
 use crate::value_storage::ValueStorage;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// The storage of a store, and its limit for the values in memory.
+/// The value file of a store, and its limit for the values in memory.
 pub(crate) struct Eviction {
-    pub(crate) storage: Arc<dyn ValueStorage>,
+    pub(crate) file: Arc<ValueFile>,
     pub(crate) resident_bytes_max: usize,
+    /// Whether the store has applied or restored anything. Until then, a checkpoint may refer to any page of the file.
+    pub(crate) has_state: AtomicBool,
+    /// Whether checkpoints have replaced the snapshots.
+    pub(crate) has_checkpoints: AtomicBool,
 }
 
 impl Eviction {
-    /// How many bytes of the values in a snapshot are loaded with their keys.
-    pub(crate) fn immediate_bytes(&self) -> usize {
-        self.resident_bytes_max.min(4 << 20)
+    pub(crate) fn new(
+        storage: Arc<dyn ValueStorage>,
+        segment_bytes: usize,
+        resident_bytes_max: usize,
+    ) -> Self {
+        Self {
+            file: Arc::new(ValueFile::new(storage, page_bytes(segment_bytes))),
+            resident_bytes_max,
+            has_state: AtomicBool::new(false),
+            has_checkpoints: AtomicBool::new(false),
+        }
     }
 
     /// Notifies the application if values must move.
     pub(crate) fn check(&self, state: &StoreState) {
-        if state.versioned.arena.next_transfer(self.resident_bytes_max).is_some() {
-            self.storage.request_transfer();
+        if state.versioned.arena.needs_transfer(self.resident_bytes_max) {
+            self.file.storage.request_transfer();
         }
     }
 
+    /// Does the I/O of a transfer. `None` if the file has no space: the values then stay in memory.
+    pub(crate) fn execute(&self, transfer: &Transfer) -> Option<Moved> {
+        let file = &self.file;
+        if transfer.writes() && !self.has_checkpoints.load(Relaxed) {
+            file.collect();
+            if !file.storage.may_grow_beside_snapshots(file.used_bytes()) {
+                return None;
+            }
+        }
+        transfer.execute(file).ok()
+    }
+
     /// Evicts values while a snapshot is loaded: the last ones, which are still in the cache of the
-    /// core. Returns false if the storage has no space.
+    /// core. Returns false if the file has no space.
     pub(crate) fn evict_now(&self, state: &mut StoreState) -> bool {
         let arena = &mut state.versioned.arena;
         while let Some(transfer) = arena.evict_newest(self.resident_bytes_max) {
-            let Some(moved) = transfer.execute(&*self.storage) else { return false };
+            let Some(moved) = self.execute(&transfer) else { return false };
             arena.complete_transfer(transfer, moved);
         }
         true

@@ -39,7 +39,8 @@
 //! | `apply/` | the execution of commands |
 //! | `reader.rs`, `reader/` | reads |
 //! | `permissions.rs` | the check of every command and every read of keys |
-//! | `eviction.rs` | the eviction of old values to a storage of the application |
+//! | `value_file/`, `eviction.rs` | the file with the values, and which of them stay in memory |
+//! | `snapshot.rs`, `checkpoint.rs` | the state with its values, and with references to that file |
 //! | `store/index/counts.rs` | the number of keys in a range, at any revision |
 //! | `lease/lessor.rs` | the lessor, which decides for a leader when leases end |
 //! | `lease/queues.rs` | the order of the waiters of a lock |
@@ -51,6 +52,7 @@ mod apply;
 pub mod auth;
 mod builder;
 pub mod check;
+mod checkpoint;
 mod command;
 mod command_bytes;
 mod cost;
@@ -77,6 +79,7 @@ mod snapshot;
 pub mod standby;
 mod store;
 mod unloaded;
+mod value_file;
 mod value_storage;
 mod watch;
 
@@ -100,11 +103,12 @@ pub use watch::{Compacted, Events, Follower, RevisionEvents, RevisionParts};
 // For the server and its backups.
 pub use {
     alarm::{Alarm, AlarmKind},
-    builder::{BuildError, StoreBuilder},
+    builder::{BuildError, StoreBuilder, ValueSource},
     history::{History, StateReplaced, Version},
     operations::Operations,
     point::{KeyValueRef, PointResponse},
     range_parts::{RangePart, RangeParts},
+    reader::ValueFileSize,
     unloaded::Unloaded,
     value_storage::{StoredValues, ValueStorage},
 };

@@ -2,18 +2,22 @@
 
 use crate::apply::{Decoded, apply};
 use crate::auth::TokenKey;
+use crate::checkpoint::{CHECKPOINT_VERSION, Hold};
 use crate::command::Command;
 use crate::cost::{self, Budget};
 use crate::eviction::Eviction;
 use crate::reader::Reader;
-use crate::restore::{restore, restore_file};
+use crate::restore::{load_checkpoint, restore};
 use crate::shared::{LOCK_TIMEOUT, RevisionHook, Shared};
 use crate::snapshot::FrozenState;
 use crate::store::StoreState;
 use crate::store::arena::SEGMENT_BYTES;
 use crate::value_storage::ValueStorage;
 use bytes::Bytes;
-use driftless_machine::{Batch, Durable, RestoreError, Snapshot, SnapshotFile, StateMachine};
+use driftless_machine::{
+    Batch, Checkpoint, CheckpointFiles, Durable, Forkable, Release, RestoreError, Snapshot,
+    StateMachine,
+};
 use parking_lot::RwLockWriteGuard;
 use std::fmt;
 use std::sync::Arc;
@@ -40,7 +44,7 @@ enum Pace {
 }
 
 /// The newest version of the commands and their effects. Version 1 added leases, version 2
-/// authentication, version 3 standby clusters, version 4 alarms, version 5 the renewal after a restore.
+/// authentication, version 3 standby clusters, version 4 alarms, version 5 checkpoints and the renewal after a restore.
 const VERSION: u32 = 5;
 
 /// Measures batches. The store has no clock of its own.
@@ -53,8 +57,8 @@ struct BatchTimer {
 pub struct Store {
     shared: Arc<Shared>,
     batch_timer: Option<BatchTimer>,
-    /// The size of the readable records after the last batch. It can be read without the lock.
-    record_bytes: AtomicU64,
+    /// The size of a snapshot or a checkpoint after the last batch. It can be read without the lock.
+    saved_bytes: AtomicU64,
     /// The commands of the next batch whose clients wait at this member. `None`: all.
     awaited: Option<Vec<usize>>,
 }
@@ -72,13 +76,16 @@ impl Store {
     /// maximum. For tests: small segments are released more often.
     pub fn with_segment_bytes(segment_bytes: usize) -> Self {
         let shared = Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes));
-        Self { shared, batch_timer: None, record_bytes: AtomicU64::new(0), awaited: None }
+        Self { shared, batch_timer: None, saved_bytes: AtomicU64::new(0), awaited: None }
     }
 
-    pub(crate) fn from_state(state: StoreState) -> Self {
-        let record_bytes = AtomicU64::new(state.versioned.arena.bytes().1 as u64);
+    pub(crate) fn from_state(state: StoreState, eviction: Option<Eviction>) -> Self {
+        let saved_bytes = AtomicU64::new(state.versioned.arena.bytes().1 as u64);
         let shared = Arc::new(Shared::new(state, SEGMENT_BYTES));
-        Self { shared, batch_timer: None, record_bytes, awaited: None }
+        if let Some(eviction) = eviction {
+            shared.eviction.get_or_init(|| eviction).has_state.store(true, Ordering::Relaxed);
+        }
+        Self { shared, batch_timer: None, saved_bytes, awaited: None }
     }
 
     /// Calls `hook` after each batch, with its duration by `clock` and the number of its commands.
@@ -97,9 +104,25 @@ impl Store {
     }
 
     /// Keeps only the newest `resident_bytes_max` of values in memory, and older ones in `storage`.
-    /// Only the first call has an effect.
-    pub fn evict_values_to(&self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
-        self.shared.eviction.get_or_init(|| Eviction { storage, resident_bytes_max });
+    /// Checkpoints refer to that file. Only the first call has an effect.
+    pub fn keep_values_in(&self, storage: Arc<dyn ValueStorage>, resident_bytes_max: usize) {
+        let segment_bytes = self.shared.segment_bytes;
+        self.shared
+            .eviction
+            .get_or_init(|| Eviction::new(storage, segment_bytes, resident_bytes_max));
+    }
+
+    /// Notes that the store has a state, and the size of its next snapshot or checkpoint.
+    fn note_state(&self, state: &StoreState) {
+        let (arena, eviction) = (&state.versioned.arena, self.shared.eviction.get());
+        eviction.inspect(|eviction| eviction.has_state.store(true, Ordering::Relaxed));
+        let has_checkpoints = eviction.is_some_and(|it| it.has_checkpoints.load(Ordering::Relaxed));
+        let bytes = if has_checkpoints { arena.checkpoint_bytes() } else { arena.bytes().1 };
+        self.saved_bytes.store(bytes as u64, Ordering::Relaxed);
+    }
+
+    fn eviction(&self) -> &Eviction {
+        self.shared.eviction.get().expect("only a store with a value file offers checkpoints")
     }
 
     /// Replaces the key for tokens, if authentication is enabled. Only for a store that is not
@@ -111,6 +134,7 @@ impl Store {
 
     fn replace_state(&self, mut state: StoreState) {
         let (before, clock_ms) = (self.shared.revision(), state.leases.records.clock_ms);
+        self.note_state(&state);
         let old = {
             let mut current = self.shared.state.write();
             self.shared.generation.fetch_add(1, Ordering::Release);
@@ -180,7 +204,7 @@ impl Store {
         let sweep = SWEEP_PER_BATCH + (state.written - written_before) * SWEEP_PER_WRITE;
         let sweep_max = if pace == Pace::Long { SWEEP_MAX } else { SWEEP_SHORT_MAX };
         self.shared.sweep(&mut state, sweep.min(sweep_max) as usize);
-        self.record_bytes.store(state.versioned.arena.bytes().1 as u64, Ordering::Relaxed);
+        self.note_state(&state);
 
         // The revision is published under the lock. Waiting tasks are woken after it, because they take it.
         let clock_ms = state.leases.records.clock_ms;
@@ -242,6 +266,12 @@ impl StateMachine for Store {
         VERSION
     }
 
+    fn use_version(&mut self, version: u32) {
+        if let Some(eviction) = self.shared.eviction.get() {
+            eviction.has_checkpoints.store(version >= CHECKPOINT_VERSION, Ordering::Relaxed);
+        }
+    }
+
     fn frees_space(command: &Bytes) -> bool {
         Command::decode(command).is_ok_and(|command| command.frees_space())
     }
@@ -251,7 +281,7 @@ impl StateMachine for Store {
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        Box::new(FrozenState::new(Arc::clone(&self.shared)))
+        Box::new(FrozenState::new(Arc::clone(&self.shared), None))
     }
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
@@ -259,7 +289,7 @@ impl StateMachine for Store {
     }
 
     fn snapshot_bytes(&self) -> u64 {
-        self.record_bytes.load(Ordering::Relaxed)
+        self.saved_bytes.load(Ordering::Relaxed)
     }
 
     fn needs_verified_snapshot(&self) -> bool {
@@ -275,10 +305,31 @@ impl StateMachine for Store {
         Ok(())
     }
 
-    fn restore_file(&mut self, mut file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
-        let Some(eviction) = self.shared.eviction.get() else { return self.restore(&mut file) };
-        self.replace_state(restore_file(file, self.shared.segment_bytes, eviction)?);
-        eviction.storage.request_load();
-        Ok(())
+    fn checkpoint_files(&mut self) -> Option<&mut dyn CheckpointFiles> {
+        self.shared.eviction.get().is_some().then_some(self)
+    }
+}
+
+impl CheckpointFiles for Store {
+    fn since_version(&self) -> u32 {
+        CHECKPOINT_VERSION
+    }
+
+    fn freeze(&mut self) -> Checkpoint {
+        let hold = Hold::new(&self.eviction().file, Vec::new());
+        let content = Box::new(FrozenState::new(Arc::clone(&self.shared), Some(Arc::clone(&hold))));
+        let copy_bytes = self.reader().size().in_use_bytes;
+        Checkpoint { content, copy_bytes, release: hold.into_release() }
+    }
+
+    fn freeze_copy(&mut self) -> Box<dyn Forkable> {
+        Box::new(FrozenState::new(Arc::clone(&self.shared), None))
+    }
+
+    fn load(&mut self, file: &mut dyn std::io::Read) -> Result<Release, RestoreError> {
+        let (state, hold) = load_checkpoint(file, self.shared.segment_bytes, self.eviction())?;
+        self.use_version(CHECKPOINT_VERSION);
+        self.replace_state(state);
+        Ok(hold.into_release())
     }
 }

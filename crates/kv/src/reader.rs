@@ -8,6 +8,8 @@ mod previous;
 
 pub use hash::StateHash;
 
+pub use eviction::ValueFileSize;
+
 use crate::alarm::Alarm;
 use crate::apply::Reads;
 use crate::auth::Caller;

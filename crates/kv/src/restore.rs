@@ -1,30 +1,29 @@
-//! Reads [snapshots](crate::snapshot).
+//! Reads [snapshots](crate::snapshot) and [checkpoints](crate::checkpoint).
 
 mod blocks;
-mod deferred;
 
 use crate::alarm::Alarm;
 use crate::auth::AuthTable;
+use crate::checkpoint::Hold;
 use crate::command::MemberAttributes;
 use crate::encoding::{Decoder, get_varint, unzigzag};
 use crate::eviction::Eviction;
 use crate::key_value::RangeEnd;
 use crate::lease::table::{Lease, LeaseRecords};
 use crate::snapshot::{
-    AUTH, END, LEASES, LOG, META, SETTLED, STANDBY, VERSION_WITHOUT_ALARMS, VERSION_WITHOUT_AUTH,
-    VERSION_WITHOUT_LEASES, VERSION_WITHOUT_STANDBY, position,
+    AUTH, END, LEASES, LOG, META, SEGMENT, SETTLED, STANDBY, VERSION_WITHOUT_ALARMS,
+    VERSION_WITHOUT_AUTH, VERSION_WITHOUT_LEASES, VERSION_WITHOUT_STANDBY, position,
 };
 use crate::standby::StandbyState;
 use crate::store::StoreState;
-use crate::store::arena::Kind;
+use crate::store::arena::{Kind, Location};
 use crate::store::index::Unindexed;
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
+use crate::value_file::{Extent, ValueFile};
 use blocks::Blocks;
 use bytes::Bytes;
-use deferred::{Deferred, Source};
-use driftless_machine::{RestoreError, SnapshotFile};
-use parking_lot::Mutex;
+use driftless_machine::RestoreError;
 use std::io::Read;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -35,38 +34,32 @@ pub(crate) fn restore(
     segment_bytes: usize,
     mut eviction: Option<&Eviction>,
 ) -> Result<StoreState, RestoreError> {
-    let loading = read_blocks(input, segment_bytes, |loading| {
+    let loading = read_blocks(input, segment_bytes, None, |loading| {
         eviction = eviction.filter(|eviction| eviction.evict_now(&mut loading.state));
     });
     loading?.finish()
 }
 
-/// Reads a snapshot like [`restore`], but most values of a large snapshot are [`deferred`].
-pub(crate) fn restore_file(
-    mut file: Box<dyn SnapshotFile>,
+/// Reads a checkpoint, and begins to use the value file. Returns the state, and the extents that the checkpoint refers to.
+pub(crate) fn load_checkpoint(
+    input: &mut dyn Read,
     segment_bytes: usize,
-    eviction: &Eviction,
-) -> Result<StoreState, RestoreError> {
-    let start = file.stream_position()?;
-    let mut loading = read_blocks(&mut file, segment_bytes, |loading| {
-        let arena = &mut loading.state.versioned.arena;
-        if loading.deferred.is_none() && arena.resident_bytes() >= eviction.immediate_bytes() {
-            arena.close_open_segments();
-            loading.deferred = Some(Deferred::default());
-        }
-    })?;
-    if let Some(deferred) = loading.deferred.take() {
-        let source =
-            Source { file: Mutex::new(file), start, storage: Arc::clone(&eviction.storage) };
-        deferred.attach(&mut loading.state.versioned.arena, source);
-    }
-    loading.finish()
+    Eviction { file, resident_bytes_max, .. }: &Eviction,
+) -> Result<(StoreState, Arc<Hold>), RestoreError> {
+    let mut loading = read_blocks(input, segment_bytes, Some(file), |_| {})?;
+    let extents = std::mem::take(&mut loading.extents);
+    let mut state = loading.finish()?;
+
+    state.versioned.arena.end_loading(*resident_bytes_max, file.storage.is_suspect())?;
+    file.open(&extents)?;
+    Ok((state, Hold::new(file, extents)))
 }
 
-/// Reads all blocks, and calls `before_block` for each one but the first.
+/// Reads all blocks, and calls `before_block` for each one but the first. A checkpoint needs its `file`.
 fn read_blocks(
     input: &mut dyn Read,
     segment_bytes: usize,
+    file: Option<&Arc<ValueFile>>,
     mut before_block: impl FnMut(&mut Loading),
 ) -> Result<Loading, RestoreError> {
     let mut blocks = Blocks::new(input);
@@ -76,6 +69,7 @@ fn read_blocks(
     }
     let mut loading = Loading::begin(blocks.payload(), version, segment_bytes)
         .map_err(|what| blocks.damaged(what))?;
+    loading.records.is_checkpoint = file.is_some();
     let mut last = 0;
     loop {
         let kind = blocks.next()?;
@@ -88,18 +82,19 @@ fn read_blocks(
         last = at;
         before_block(&mut loading);
         loading.offset = blocks.payload_offset();
-        let loaded = match kind {
-            LEASES => loading.load_leases(blocks.payload()),
-            AUTH => loading.load_auth(blocks.payload()),
-            STANDBY => loading.load_standby(blocks.payload()),
-            SETTLED => loading.load(Kind::Settled, blocks.payload()),
-            LOG => loading.load(Kind::Log, blocks.payload()),
-            END => {
+        let loaded = match (kind, file) {
+            (LEASES, _) => loading.load_leases(blocks.payload()),
+            (AUTH, _) => loading.load_auth(blocks.payload()),
+            (STANDBY, _) => loading.load_standby(blocks.payload()),
+            (SETTLED, None) => loading.load(Kind::Settled, blocks.payload()),
+            (LOG, None) => loading.load(Kind::Log, blocks.payload()),
+            (SEGMENT, Some(file)) => loading.load_segment(blocks.payload(), file),
+            (END, _) => {
                 loading.end(blocks.payload()).map_err(|what| blocks.damaged(what))?;
                 blocks.end()?;
                 return Ok(loading);
             }
-            _ => Err("the first block is repeated"),
+            _ => Err("a block is repeated, or belongs to another kind of file"),
         };
         loaded.map_err(|what| blocks.damaged(what))?;
     }
@@ -108,22 +103,62 @@ fn read_blocks(
 /// A state that is being restored.
 struct Loading {
     state: StoreState,
-    unindexed: Unindexed,
-    /// Set if the values of further records are not copied.
-    deferred: Option<Deferred>,
-    /// The position of the next record in the snapshot.
+    records: Records,
+    /// Those of a checkpoint.
+    extents: Vec<Arc<Extent>>,
+    /// The position of the last block in the snapshot.
     offset: u64,
-    /// Whether any record is attached to a lease.
-    has_attached: bool,
-    records: u64,
     /// The number of leases in the snapshot.
     leases: u64,
     /// Whether users and roles are missing.
     needs_auth: bool,
     /// Whether the state of the standby cluster is missing.
     needs_standby: bool,
+}
+
+/// The records that were loaded so far.
+struct Records {
+    unindexed: Unindexed,
+    count: u64,
+    revision: i64,
+    compact_revision: i64,
+    /// A checkpoint may also have compacted versions that were still being read.
+    is_checkpoint: bool,
+    /// Whether any record is attached to a lease.
+    has_attached: bool,
     /// Revision and sub-revision of the last record in the log.
     last: (i64, i64),
+}
+
+impl Records {
+    fn check(&mut self, kind: Kind, record: &Record<'_>) -> Result<(), &'static str> {
+        if !record.is_possible_at(self.revision) {
+            return Err("a record has invalid values");
+        }
+        let is_compacted = record.main < self.compact_revision;
+        match kind {
+            Kind::Settled if !is_compacted || record.value.is_none() && !self.is_checkpoint => {
+                Err("a settled record has invalid values")
+            }
+            Kind::Log
+                if is_compacted && !self.is_checkpoint
+                    || (record.main, record.sub) <= self.last =>
+            {
+                Err("the records are in the wrong order")
+            }
+            Kind::Settled => Ok(()),
+            Kind::Log => {
+                self.last = (record.main, record.sub);
+                Ok(())
+            }
+        }
+    }
+
+    fn push(&mut self, record: &Record<'_>, location: Location) {
+        self.unindexed.push(record, location);
+        self.has_attached |= record.attached_lease() != 0;
+        self.count += 1;
+    }
 }
 
 impl Loading {
@@ -166,17 +201,23 @@ impl Loading {
         state.leases.records = lease_records;
         state.alarms = alarms.into_iter().collect();
         let needs_auth = version > VERSION_WITHOUT_AUTH;
+        let records = Records {
+            unindexed: Unindexed::default(),
+            count: 0,
+            revision,
+            compact_revision,
+            is_checkpoint: false,
+            has_attached: false,
+            last: (1, 0),
+        };
         Ok(Self {
             state,
-            unindexed: Unindexed::default(),
-            deferred: None,
+            records,
+            extents: Vec::new(),
             offset: 0,
-            has_attached: false,
-            records: 0,
             leases,
             needs_auth,
             needs_standby,
-            last: (1, 0),
         })
     }
 
@@ -220,57 +261,40 @@ impl Loading {
             let (record, size) = Record::decode(rest).ok_or("a record is invalid")?;
             let encoded;
             (encoded, rest) = rest.split_at(size);
-            self.check(kind, &record)?;
+            self.records.check(kind, &record)?;
             let (head, value) = encoded.split_at(size - record.value.map_or(0, Value::len));
-            let (arena, end) = (&mut self.state.versioned.arena, self.offset + size as u64);
-            let copied = if self.deferred.is_some() { &[] } else { value };
-            let location = arena.append_encoded(kind, record.main, head, copied, value.len());
-            if let Some(deferred) = &mut self.deferred {
-                deferred.push(location.segment(), self.offset..end, value.len());
-            }
-            self.offset = end;
-            self.unindexed.push(&record, location);
-            self.has_attached |= record.attached_lease() != 0;
-            self.records += 1;
+            let location =
+                self.state.versioned.arena.append_encoded(kind, record.main, head, value);
+            self.records.push(&record, location);
         }
         Ok(())
     }
 
-    fn check(&mut self, kind: Kind, record: &Record<'_>) -> Result<(), &'static str> {
-        let compacted = self.state.compact_revision;
-        if !record.is_possible_at(self.state.revision) {
-            return Err("a record has invalid values");
-        }
-        match kind {
-            Kind::Settled if record.main >= compacted || record.value.is_none() => {
-                Err("a settled record has invalid values")
-            }
-            Kind::Log if record.main < compacted || (record.main, record.sub) <= self.last => {
-                Err("the records are in the wrong order")
-            }
-            Kind::Settled => Ok(()),
-            Kind::Log => {
-                self.last = (record.main, record.sub);
-                Ok(())
-            }
-        }
+    fn load_segment(&mut self, payload: &[u8], file: &Arc<ValueFile>) -> Result<(), &'static str> {
+        let extent = self.state.versioned.arena.load_segment(payload, file, |kind, record, at| {
+            self.records.check(kind, record).map(|()| self.records.push(record, at))
+        });
+        self.extents.push(extent?);
+        Ok(())
     }
 
     /// Builds the index, counts the keys, and attaches them to their leases.
     fn index_keys(&mut self) -> Result<(), &'static str> {
         let StoreState { index, versioned, leases, live_keys, compact_revision, .. } =
             &mut self.state;
-        *index = std::mem::take(&mut self.unindexed).into_index(versioned, *compact_revision);
+        *index =
+            std::mem::take(&mut self.records.unindexed).into_index(versioned, *compact_revision);
         let mut result = Ok(());
         index.visit(versioned, &[], RangeEnd::Open, |entries| {
             for &entry in entries {
                 *live_keys += usize::from(!entry.is_deleted());
-                if versioned.len(entry) > 1
+                if !self.records.is_checkpoint
+                    && versioned.len(entry) > 1
                     && versioned.arena.record(versioned.get(entry, 1)).main < *compact_revision
                 {
                     result = Err("a key has several settled records");
                 }
-                if self.has_attached {
+                if self.records.has_attached {
                     let newest = versioned.arena.record(versioned.newest(entry));
                     leases.move_key(newest.key, 0, newest.attached_lease(), newest.create_revision);
                 }
@@ -290,7 +314,7 @@ impl Loading {
 
     fn end(&self, payload: &[u8]) -> Result<(), &'static str> {
         let mut at = 0;
-        if get_varint(payload, &mut at) != Some(self.records) || at != payload.len() {
+        if get_varint(payload, &mut at) != Some(self.records.count) || at != payload.len() {
             return Err("records are missing");
         }
         if self.state.leases.records.len() as u64 != self.leases {
@@ -303,7 +327,7 @@ impl Loading {
             return Err("the state of the standby is missing");
         }
         // All revisions from the compacted one on must be included.
-        if self.last.0 != self.state.revision {
+        if self.records.last.0 != self.state.revision {
             return Err("the last revision is missing");
         }
         Ok(())

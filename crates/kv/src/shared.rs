@@ -10,6 +10,7 @@ use crate::lease::LeaseHook;
 use crate::store::StoreState;
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -116,7 +117,23 @@ impl Shared {
         has_more
     }
 
-    /// The versions that are being read. To be called under the write lock.
+    /// The revision up to which obsolete versions may have been removed.
+    pub(crate) fn horizon(&self, state: &RwLockReadGuard<'_, StoreState>) -> i64 {
+        state.compact_revision.min(self.pinned().oldest_revision)
+    }
+
+    /// Takes the write lock for background work.
+    pub(crate) fn write_patiently(&self) -> RwLockWriteGuard<'_, StoreState> {
+        loop {
+            if let Some(state) = self.state.try_write_for(LOCK_TIMEOUT) {
+                return state;
+            }
+            // A long read holds the lock, and a waiting writer would block all other reads.
+            std::thread::park_timeout(10 * LOCK_TIMEOUT);
+        }
+    }
+
+    /// The versions that are being read. To be called under a lock.
     fn pinned(&self) -> Pinned {
         let pins = self.pins.lock();
         let revision =
@@ -189,6 +206,25 @@ impl Pin {
     /// Whether the state was replaced since, and the pin holds nothing.
     pub(crate) fn is_outdated(&self) -> bool {
         self.generation != self.shared.generation()
+    }
+
+    /// Fails if the pin of a frozen state is outdated.
+    pub(crate) fn check(&self) -> io::Result<()> {
+        if self.is_outdated() {
+            return Err(io::Error::other(
+                "the state was replaced by a restored snapshot meanwhile: take a new snapshot",
+            ));
+        }
+        Ok(())
+    }
+}
+
+impl Clone for Pin {
+    fn clone(&self) -> Self {
+        self.shared.location_pins.fetch_add(usize::from(self.has_locations), Ordering::AcqRel);
+        let mut pin = self.shared.pin_for(self.holder, self.revision);
+        (pin.generation, pin.has_locations) = (self.generation, self.has_locations);
+        pin
     }
 }
 

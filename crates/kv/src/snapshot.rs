@@ -4,7 +4,7 @@
 //! Format: a magic number and the version, then blocks:
 //!
 //! ```text
-//! kind     1 byte    1 meta, 2 settled, 3 log, 4 end, 5 leases, 16 auth, 17 standby
+//! kind     1 byte    1 meta, 2 settled, 3 log, 4 end, 5 leases, 6 segment, 16 auth, 17 standby
 //! length   8 bytes   of the payload, little-endian, as the next
 //! crc32c   4 bytes   over the block's number, its kind, length and payload
 //! payload
@@ -24,6 +24,8 @@
 //!    watchers need their events.
 //! 7. One *end* block: the number of records.
 //!
+//! A [checkpoint](crate::checkpoint) has *segment* blocks instead of the settled and log blocks.
+//!
 //! A store is written in the lowest version that has all of its content: version 1 without leases,
 //! version 2 without users and roles, version 3 if it is no standby, version 4 without alarms. Programs
 //! that do not know them can then read it. Each of these is added only after all members have agreed on
@@ -38,6 +40,7 @@
 
 use crate::alarm::Alarm;
 use crate::auth::AuthTable;
+use crate::checkpoint::{FrozenSegments, Hold};
 use crate::command::MemberAttributes;
 use crate::encoding::{Encoder, put_varint, zigzag};
 use crate::key_value::RangeEnd;
@@ -47,7 +50,7 @@ use crate::standby::StandbyState;
 use crate::store::arena::Cursor;
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
-use driftless_machine::Snapshot;
+use driftless_machine::{Forkable, Snapshot};
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::ControlFlow;
@@ -70,15 +73,19 @@ pub(crate) const SETTLED: u8 = 2;
 pub(crate) const LOG: u8 = 3;
 pub(crate) const END: u8 = 4;
 pub(crate) const LEASES: u8 = 5;
+pub(crate) const SEGMENT: u8 = 6;
 pub(crate) const AUTH: u8 = 16;
 pub(crate) const STANDBY: u8 = 17;
 
 /// The position of a kind of block in a snapshot. `None` if the kind is unknown.
 pub(crate) fn position(kind: u8) -> Option<usize> {
-    [META, LEASES, AUTH, STANDBY, SETTLED, LOG, END].iter().position(|known| *known == kind)
+    [META, LEASES, AUTH, STANDBY, SETTLED, LOG, SEGMENT, END]
+        .iter()
+        .position(|known| *known == kind)
 }
 
 /// A frozen state.
+#[derive(Clone)]
 pub(crate) struct FrozenState {
     shared: Arc<Shared>,
     pin: Pin,
@@ -90,6 +97,8 @@ pub(crate) struct FrozenState {
     auth: Arc<AuthTable>,
     standby: Option<StandbyState>,
     alarms: BTreeSet<Alarm>,
+    /// Set for a checkpoint, until its other blocks are written.
+    segments: Option<FrozenSegments>,
     next: Next,
     /// The records of the current block.
     block: ValueBuffer,
@@ -101,6 +110,7 @@ pub(crate) struct FrozenState {
 }
 
 /// The next part of the snapshot.
+#[derive(Clone)]
 enum Next {
     Meta,
     /// From this shard on.
@@ -109,13 +119,16 @@ enum Next {
     Settled(Vec<u8>),
     SeekLog,
     Log(Cursor),
+    Segments(FrozenSegments),
     End,
     Nothing,
 }
 
 impl FrozenState {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+    /// With `hold`, it is a checkpoint, which adds its extents there.
+    pub(crate) fn new(shared: Arc<Shared>, hold: Option<Arc<Hold>>) -> Self {
         let state = shared.state.read();
+        let segments = hold.map(|hold| FrozenSegments::new(&shared, &state, hold));
         let pin = shared.pin_for_member(&state, state.compact_revision);
         let (revision, compact_revision) = (state.revision, state.compact_revision);
         let members = state.members.values().cloned().collect();
@@ -136,6 +149,7 @@ impl FrozenState {
             auth,
             standby,
             alarms,
+            segments,
             next: Next::Meta,
             block: ValueBuffer::default(),
             blocks: 0,
@@ -203,15 +217,19 @@ impl FrozenState {
                     self.block.bytes_mut().extend_from_slice(&standby.finish());
                     self.close_block(STANDBY);
                 }
-                // The first write has revision 2.
-                let has_settled = self.compact_revision > 2;
-                if has_settled { Next::Settled(Vec::new()) } else { Next::SeekLog }
+                match self.segments.take() {
+                    Some(segments) => Next::Segments(segments),
+                    // The first write has revision 2.
+                    None if self.compact_revision > 2 => Next::Settled(Vec::new()),
+                    None => Next::SeekLog,
+                }
             }
+            Next::Segments(segments) => self.segment(segments)?,
             Next::Settled(from) => self.settled(&from)?,
             Next::SeekLog => {
                 let shared = Arc::clone(&self.shared);
                 let state = shared.state.read();
-                self.check_pin()?;
+                self.pin.check()?;
                 Next::Log(state.versioned.arena.seek(self.compact_revision))
             }
             Next::Log(cursor) => self.log(cursor)?,
@@ -225,13 +243,14 @@ impl FrozenState {
         Ok(())
     }
 
-    fn check_pin(&self) -> io::Result<()> {
-        if self.pin.is_outdated() {
-            return Err(io::Error::other(
-                "the state was replaced by a restored snapshot meanwhile: take a new snapshot",
-            ));
-        }
-        Ok(())
+    /// Adds a segment to a checkpoint.
+    fn segment(&mut self, segments: FrozenSegments) -> io::Result<Next> {
+        let Some((segments, records)) = segments.next(self.block.bytes_mut())? else {
+            return Ok(Next::End);
+        };
+        self.records += records;
+        self.close_block(SEGMENT);
+        Ok(Next::Segments(segments))
     }
 
     /// Adds leases.
@@ -254,7 +273,7 @@ impl FrozenState {
     fn settled(&mut self, from: &[u8]) -> io::Result<Next> {
         let shared = Arc::clone(&self.shared);
         let state = shared.state.read();
-        self.check_pin()?;
+        self.pin.check()?;
         let mut budget = STEP_KEYS;
         let mut stopped_at = None;
         state.index.visit(&state.versioned, from, RangeEnd::Open, |entries| {
@@ -289,7 +308,7 @@ impl FrozenState {
     fn log(&mut self, mut cursor: Cursor) -> io::Result<Next> {
         let shared = Arc::clone(&self.shared);
         let state = shared.state.read();
-        self.check_pin()?;
+        self.pin.check()?;
         let mut after = Next::End;
         while let Some((_, record, next)) = state.versioned.arena.log_record(cursor)
             && record.main <= self.revision
@@ -337,6 +356,10 @@ impl Snapshot for FrozenState {
                 if matches!(self.next, Next::Nothing) {
                     return Ok(());
                 }
+                // Each segment may cost a MiB of writes, so the caller gets the chance to pause.
+                if matches!(self.next, Next::Segments(_)) && wanted < bytes_max {
+                    return Ok(());
+                }
                 self.step()?;
                 continue;
             }
@@ -347,6 +370,12 @@ impl Snapshot for FrozenState {
             wanted -= taken;
         }
         Ok(())
+    }
+}
+
+impl Forkable for FrozenState {
+    fn fork(&self) -> Box<dyn Forkable> {
+        Box::new(self.clone())
     }
 }
 

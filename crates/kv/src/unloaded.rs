@@ -4,7 +4,7 @@ use crate::key_value::KeyValue;
 use crate::store::Copier;
 use std::fmt;
 
-/// The result of a read, without its [evicted](crate::Store::evict_values_to) values. It holds no lock,
+/// The result of a read, without its [evicted](crate::Store::keep_values_in) values. It holds no lock,
 /// and later commands do not change it.
 pub struct Unloaded<T> {
     copier: Copier,

@@ -1,28 +1,54 @@
-//! The storage that an application provides for [evicted](crate::eviction) values.
+//! What an application provides for the [values of a store](crate::value_file).
 
+use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 
-/// A place for evicted values. See [`Store::evict_values_to`](crate::Store::evict_values_to).
+/// One file. See [`Store::keep_values_in`](crate::Store::keep_values_in).
 pub trait ValueStorage: Send + Sync {
-    /// Stores `values` until the result is dropped. `None` if there is no space: the values then
-    /// stay in memory.
-    fn write(&self, values: &[u8]) -> Option<Arc<dyn StoredValues>>;
+    /// Its path, for messages.
+    fn name(&self) -> String;
+
+    /// Its length; 0 if it does not exist yet.
+    fn length(&self) -> io::Result<u64>;
+
+    /// Fills `buffer`.
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
+
+    /// Fills `buffer`, or fails if that would have to wait for a disk.
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
+
+    /// Writes all of `bytes`.
+    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
+
+    /// Makes all writes durable, and the name of the file.
+    fn sync(&self) -> io::Result<()>;
+
+    /// Returns the disk space of a range to the file system, if that is possible.
+    fn discard(&self, range: Range<u64>);
+
+    /// Shortens the file, if that is possible.
+    fn truncate(&self, length: u64);
+
+    /// Whether the file may grow beyond `used_bytes` while snapshots contain all values. They need the disk more.
+    fn may_grow_beside_snapshots(&self, used_bytes: u64) -> bool;
 
     /// Asks the application to call [`transfer_values`](crate::Reader::transfer_values) on another
     /// thread. Must not block. Values that were read back stay in memory until commands or
     /// [`sweep`](crate::Reader::sweep) have moved them.
     fn request_transfer(&self);
 
-    /// Asks the application to call [`load_values`](crate::Reader::load_values) on another thread soon.
-    /// Must not block.
-    fn request_load(&self);
+    /// Ends the process, because a value cannot be read: a command must have the same result on all members. The
+    /// next process should find the file [suspect](Self::is_suspect).
+    fn value_lost(&self, error: io::Error) -> !;
 
-    /// Ends the process, because a snapshot became unreadable before its values were loaded.
-    fn snapshot_lost(&self, error: std::io::Error) -> !;
+    /// Whether all values must be verified before a checkpoint is accepted.
+    fn is_suspect(&self) -> bool;
+
+    /// The values were verified, or they are not needed any more.
+    fn clear_suspicion(&self);
 }
 
-/// The bytes of one [`ValueStorage::write`].
+/// The values of one segment that are not in memory.
 ///
 /// Reads cannot fail, because commands must have the same result on all members. An application that has
 /// lost the bytes must end its process.
@@ -32,4 +58,9 @@ pub trait StoredValues: Send + Sync {
 
     /// Reads a part of the bytes if that does not have to wait for a disk.
     fn read_if_cached(&self, range: Range<usize>) -> Option<Vec<u8>>;
+
+    /// Reads all `length` bytes. Obsolete values may have any content.
+    fn read_all(&self, length: usize) -> Vec<u8> {
+        self.read(0..length)
+    }
 }

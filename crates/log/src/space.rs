@@ -13,7 +13,7 @@ use crate::log::Log;
 use crate::mutation::{Mutation, on};
 use crate::options::{PAGE, whole_pages};
 use crate::segment::{self, Filling};
-use crate::snapshot::{DIRECTORY, FileName};
+use crate::snapshot::{DIRECTORY, FileKind, FileName, copy_bytes_of};
 use crate::totals::Totals;
 use driftless_codec::record::RECORD_BYTES_MAX;
 use driftless_raft::GroupId;
@@ -243,11 +243,15 @@ impl<D: Disk> Log<D> {
         bytes.sum()
     }
 
-    /// The total size of the newest snapshots. A witness has none.
+    /// The total size of the newest snapshots. A witness has none. A checkpoint file counts with a copy of its state, so
+    /// that the state never outgrows what a member with the same disk can receive and load.
     pub(crate) fn newest_snapshot_bytes(&self) -> u64 {
         let bytes = |(&group, held): (&GroupId, &Group)| {
             held.snapshot_bytes(|last| {
-                self.snapshot_bytes(FileName { group, last, is_part: false })
+                let Ok(file) = self.disk.open(&FileName::whole(group, last).name()) else {
+                    return 0;
+                };
+                file.len().unwrap_or(0) + copy_bytes_of(&file).unwrap_or(0)
             })
         };
         *self.snapshots_bytes.get_or_init(|| self.groups.iter().map(bytes).sum())
@@ -260,7 +264,7 @@ impl<D: Disk> Log<D> {
         let files = names.iter().filter_map(|name| FileName::parse(name));
         let is_newest = |file: &FileName| {
             let base = self.groups.get(&file.group).and_then(Group::base);
-            !file.is_part && base.is_some_and(|base| base.last == file.last)
+            file.kind == FileKind::Whole && base.is_some_and(|base| base.last == file.last)
         };
         files.filter(|file| !is_newest(file)).map(|file| self.snapshot_bytes(file)).sum()
     }

@@ -7,7 +7,7 @@ use crate::group::COPY;
 use crate::identity;
 use crate::open::{find_identity, load};
 use crate::segment::segment_name;
-use crate::snapshot::{DIRECTORY, FileName, HAS_CHECKPOINTS, SnapshotReader};
+use crate::snapshot::{DIRECTORY, FileKind, FileName, HAS_CHECKPOINTS, SnapshotReader};
 use driftless_raft::{GroupId, NodeId, Position};
 use std::fmt;
 
@@ -98,7 +98,10 @@ fn read_log<D: Disk>(disk: &D, report: &mut VerifyReport) -> Result<(), OpenErro
 
 fn read_snapshots<D: Disk>(disk: &D, report: &mut VerifyReport) -> std::io::Result<()> {
     for listed in disk.list(DIRECTORY)? {
-        let Some(name) = FileName::parse(&listed).filter(|name| !name.is_part) else { continue };
+        let Some(name) = FileName::parse(&listed).filter(|name| name.kind == FileKind::Whole)
+        else {
+            continue;
+        };
         let verdict = SnapshotReader::open(disk, name).and_then(|mut reader| reader.verify());
         let wrong = verdict.err().map(|error| error.to_string());
         report.problems.extend(wrong.clone());

@@ -76,6 +76,9 @@ pub trait Backend: Clone + Send + Sync + 'static {
         false
     }
 
+    /// Asks for a further checkpoint, which frees the disk space of compacted values.
+    fn renew_checkpoint(&self) {}
+
     /// This member's copy of the store.
     fn reader(&self) -> &Reader;
 
@@ -190,6 +193,10 @@ impl Backend for Handle<Store> {
 
     fn wake_if_due(&self) -> bool {
         Self::wake_if_due(self)
+    }
+
+    fn renew_checkpoint(&self) {
+        Self::renew_checkpoint(self);
     }
 
     fn reader(&self) -> &Reader {

@@ -33,7 +33,7 @@ use client_threads::ClientThreads;
 use driftless::internal::Binder;
 use driftless::{ClusterId, NodeFailure, NodeId, StopReason, Version};
 use driftless_data_dir::data_dir::{DataDir, EtcdDir, PendingRenewal};
-use driftless_data_dir::value_file::Evictor;
+use driftless_data_dir::value_file::ValueThread;
 use driftless_kv::Store;
 use first_duties::FirstDuties;
 use handover::hand_over;
@@ -157,11 +157,9 @@ async fn serve_once(
     let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender));
     let metrics = Arc::new(metrics.warning_after(config.slow_request));
     metrics.count_slow_applies(&mut store, config.slow_apply);
-    let evictor =
-        config.value_cache_bytes.map(|bytes| Evictor::start(&store, &data_dir.files(), bytes));
-    let evictor = evictor.transpose().map_err(ServeError::System)?;
-    // The copy of the values would compete with the start, for example with the transfer of a migrated state.
-    let postponed_loading = evictor.as_ref().map(Evictor::postpone_loading);
+    let cache_bytes = config.value_cache_bytes.unwrap_or(usize::MAX);
+    let value_thread = ValueThread::start(&store, &data_dir.files(), cache_bytes);
+    let value_thread = value_thread.map_err(ServeError::System)?;
 
     // The takeover keeps its lock on the directory until the node has its own.
     let peer_pages = PeerPages::new(identity.cluster_id, &data_dir);
@@ -179,7 +177,6 @@ async fn serve_once(
         node_id: NodeId(identity.member_id),
         had_data,
         renewal,
-        postponed_loading,
     };
     let services = {
         // The task that distributes watch events runs on this runtime.
@@ -222,6 +219,7 @@ async fn serve_once(
     listeners.stop().await;
 
     let agreed = node.handle().versions().agreed;
+    drop(value_thread);
     node.stop().await;
     data_dir.stopped(agreed.protocol < Version::COMPARISON);
     // Writes the last calls.

@@ -5,6 +5,7 @@ use crate::history::History;
 use crate::linearizable::Model;
 use crate::random::{Random, hash_bytes};
 use bytes::Bytes;
+use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::NodeId;
 
@@ -76,6 +77,12 @@ pub trait Workload<M: StateMachine> {
     /// A machine for `member`, whose process starts. A machine in memory is new each time; a machine
     /// with a disk finds its data there.
     fn machine(&mut self, member: NodeId) -> M;
+
+    /// Offers the simulated disk of a single member to its new machine, which shares its faults with the log.
+    #[doc(hidden)]
+    fn use_disk(&mut self, machine: &mut M, disk: &MemoryDisk) {
+        let _ = (machine, disk);
+    }
 
     /// The process of `member` ends without a shutdown, and its machine is dropped next. A machine with
     /// a disk must write nothing from now on. If the member `loses_power`, unsynced writes may be lost.

@@ -2,7 +2,7 @@
 //!
 //! This crate is internal: its items may change in any version.
 //!
-//! `clients/` has the clients of the store, and the model of their results. `recorder/` observes a run,
+//! `clients/` has the clients of the store, and the model of their results. `value_file.rs` puts the values of the store on the simulated disk. `recorder/` observes a run,
 //! and passes it to `driftless-play` for the lesson "Watch Raft decide". Hosts run the typed state
 //! machine in `bank.rs` instead of the store. `search.rs` tries new seeds, for `cargo xtask seeds`.
 //!
@@ -14,14 +14,17 @@ mod bank;
 mod clients;
 mod recorder;
 pub mod search;
+mod value_file;
 
 pub use clients::LeaseEvents;
 pub use recorder::{RecordedPart, STEPS_MAX, SimRecorder};
+pub use value_file::SyncFault;
 
 use bank::Bank;
 use clients::KvWorkload;
 use driftless_kv::Store;
 use driftless_sim::internal::{Observer, Shrunk, typed_world};
+use driftless_sim::random::Random;
 use driftless_sim::{Campaign, Narrator, Outcome, Progress, Scenario, Verdict, World};
 use std::sync::Arc;
 
@@ -36,7 +39,9 @@ pub fn run(
     }
     let narrator = narrate.map(|narrate| Box::new(narrate) as Narrator<'_>);
     let observer = recorder.map(|recorder| recorder as &mut dyn Observer);
-    run_store(scenario, StoreRun { narrator, observer, ..StoreRun::default() })
+    // The other runs take whole snapshots, as most state machines do.
+    let has_value_file = Random::new(scenario.seed ^ u64::from_le_bytes(*b"valuefil")).chance(1, 2);
+    run_store(scenario, StoreRun { narrator, observer, has_value_file, ..StoreRun::default() })
 }
 
 /// The additions to a simulation of the store.
@@ -50,13 +55,17 @@ pub struct StoreRun<'a> {
     pub spoil: Option<fn(&mut Store, u64)>,
     /// A deliberate fault: the lessors assume exact clocks.
     pub ignores_drift: bool,
+    /// Whether the stores keep their values on the simulated disks, and write checkpoints.
+    pub has_value_file: bool,
+    /// A deliberate fault of that file.
+    pub sync_fault: Option<SyncFault>,
     /// Counts the renewals and expiries of leases.
     pub lease_events: Arc<LeaseEvents>,
 }
 
 /// Simulates members of the store.
 pub fn run_store(scenario: Scenario, run: StoreRun<'_>) -> Outcome {
-    let workload = KvWorkload::new(&scenario, run.lease_events, run.ignores_drift);
+    let workload = KvWorkload::new(&scenario, &run);
     let mut world = World::of_scenario(scenario, workload);
     if let Some(observer) = run.observer {
         world = world.observed(observer);

@@ -102,7 +102,7 @@ fn a_damaged_snapshot_is_replaced_by_one_of_another_member() {
     for name in NAMES {
         cluster.kill(name);
     }
-    damage(&cluster.files(&hurt).join("snapshots"), &[value(1)]);
+    damage(&cluster.files(&hurt).join("snapshots"), &["key001".to_owned()]);
     for name in NAMES {
         cluster.start(name, "new", &all, &often);
     }

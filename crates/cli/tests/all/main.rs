@@ -52,6 +52,7 @@ mod takeover_checks;
 mod takeover_detours;
 mod torture;
 mod up;
+mod value_file;
 mod verdicts;
 mod volume_copies;
 mod witness;

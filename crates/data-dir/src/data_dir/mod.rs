@@ -17,6 +17,7 @@
 //! `inventory.rs` reads these folders, `decisions.rs` says what each command may do with them, and the other
 //! files carry that out.
 
+use crate::value_file;
 use disk::{create_directory, file_options, sync};
 use driftless::internal::{RealDisk, Restoring};
 use driftless::{OpenError, RestoreMemberError};
@@ -326,7 +327,8 @@ impl Drop for Created {
 fn is_file_of_log(name: &str) -> bool {
     [IDENTITY, "boots", "peers", "addresses", "reached", "filling", "snapshots"]
         .contains(&name.strip_suffix(".new").unwrap_or(name))
-        || [last_start::LAST_START, renewal::RENEWAL].contains(&name)
+        || [last_start::LAST_START, renewal::RENEWAL, value_file::VALUES, value_file::SUSPECT]
+            .contains(&name)
         || ["segment-", "free-", "corrupt-"].iter().any(|prefix| name.starts_with(prefix))
 }
 

@@ -8,11 +8,10 @@ pub(super) use portable::*;
 
 #[cfg(target_os = "linux")]
 mod linux {
-    use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
+    use rustix::fs::{FallocateFlags, fallocate};
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
     use std::fs::File;
     use std::io;
-    use std::num::NonZero;
     use std::ops::Range;
     use std::os::unix::fs::FileExt;
 
@@ -22,14 +21,6 @@ mod linux {
             Ok(length) if length == buffer.len() => Ok(()),
             Ok(_) | Err(Errno::AGAIN) => Err(io::ErrorKind::WouldBlock.into()),
             Err(_) => file.read_exact_at(buffer, offset),
-        }
-    }
-
-    /// Starts to write a range to the disk. It stays in the cache.
-    pub(crate) fn start_write_back(file: &File, range: &Range<u64>) {
-        // The first advice writes dirty pages and drops clean ones. The second one reads those again.
-        for advice in [Advice::DontNeed, Advice::WillNeed] {
-            let _ = fadvise(file, range.start, NonZero::new(range.end - range.start), advice);
         }
     }
 
@@ -52,8 +43,6 @@ mod portable {
         file.read_exact_at(buffer, offset)
     }
 
-    pub(crate) fn start_write_back(_file: &File, _range: &Range<u64>) {}
-
     /// The range keeps its disk space until it is written again.
     pub(crate) fn discard(_file: &File, _range: &Range<u64>) {}
 
@@ -61,7 +50,6 @@ mod portable {
     fn a_value_is_read_back_beside_a_discarded_one() {
         let file = tempfile::tempfile().unwrap();
         file.write_all_at(b"oldnew", 0).unwrap();
-        start_write_back(&file, &(0..6));
         discard(&file, &(0..3));
         let mut value = [0; 3];
         read_cached(&file, &mut value, 3).unwrap();

@@ -71,6 +71,8 @@ pub(crate) trait DrivenNode: Send + 'static {
     fn demand_file(&mut self, _: &mut Vec<Action>) -> Index {
         Index(0)
     }
+    /// Writes a further checkpoint file soon.
+    fn renew_checkpoint(&mut self, _: &mut Vec<Action>) {}
     /// Whether new reads would only wait for the confirmation of earlier reads.
     fn is_confirming_reads(&self) -> bool;
     /// The results of comparing the members' states.
@@ -177,6 +179,10 @@ impl DrivenNode for Node {
 
     fn demand_file(&mut self, actions: &mut Vec<Action>) -> Index {
         Node::demand_file(self, actions)
+    }
+
+    fn renew_checkpoint(&mut self, actions: &mut Vec<Action>) {
+        Node::renew_checkpoint(self, actions);
     }
 
     fn is_confirming_reads(&self) -> bool {

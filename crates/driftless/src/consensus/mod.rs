@@ -33,7 +33,7 @@ use crate::links::Dialler;
 use crate::metrics::{Counters, add};
 use crate::storage::log_worker::LogWorker;
 use crate::storage::snapshot_thread::{SnapshotThread, SnapshotWork};
-use driftless_node::machine::StateMachine;
+use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Moment, Time};
 use driftless_node::{
     Action, ApplyJob, Event, Freeze, LinkId, LogDone, LogJob, Report, SnapshotDone, SnapshotJob,
@@ -305,6 +305,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
                 let least = self.node.demand_file(&mut self.actions);
                 self.front.file_demands.add(least, reply);
             }
+            ApplicationMessage::RenewCheckpoint => self.node.renew_checkpoint(&mut self.actions),
             ApplicationMessage::OpenSnapshot(reply) => {
                 self.snapshots.submit(SnapshotWork::Open(reply));
             }
@@ -462,26 +463,50 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     fn run_deferred(&mut self, action: Action) {
         match action {
             Action::Apply(job) => self.apply(job),
-            Action::Snapshot(job) => self.snapshots.submit(match job {
-                SnapshotJob::Save { meta, sidecar, maker } => {
-                    add(&self.counters.snapshots_begun, 1);
-                    let frozen = self.machine.freeze(Freeze::Snapshot);
-                    let frozen = frozen.expect("every state machine has snapshots");
-                    SnapshotWork::Save { meta, sidecar, maker, frozen }
-                }
-                SnapshotJob::Sync { meta } => {
-                    add(&self.counters.snapshots_begun, 1);
-                    let job = self.machine.here.as_mut().expect(PRESENT).sync_job();
-                    let job = job.expect("a state machine offers this job always or never");
-                    SnapshotWork::Sync { meta, job }
-                }
-                SnapshotJob::Load { meta } => {
-                    SnapshotWork::Load { meta, machine: self.machine.here.take().expect(PRESENT) }
-                }
-                job => SnapshotWork::Files(job),
-            }),
+            Action::Snapshot(job) => {
+                let work = self.snapshot_work(job);
+                self.snapshots.submit(work);
+            }
             _ => unreachable!("only commands to apply and snapshot jobs are in the list"),
         }
+    }
+
+    /// Adds the part of the state machine that a job needs.
+    fn snapshot_work(&mut self, job: SnapshotJob) -> SnapshotWork<M> {
+        match job {
+            SnapshotJob::Save { meta, sidecar, maker } => {
+                SnapshotWork::Save { meta, sidecar, maker, frozen: self.freeze_snapshot() }
+            }
+            SnapshotJob::Copy { meta, sidecar, maker } => {
+                if let Some(files) = self.machine.here.as_mut().expect(PRESENT).checkpoint_files() {
+                    add(&self.counters.snapshots_begun, 1);
+                    SnapshotWork::Stream { meta, sidecar, maker, frozen: files.freeze_copy() }
+                } else {
+                    SnapshotWork::Copy { meta, sidecar, maker, frozen: self.freeze_snapshot() }
+                }
+            }
+            SnapshotJob::Checkpoint { meta, sidecar } => {
+                add(&self.counters.snapshots_begun, 1);
+                let files = self.machine.here.as_mut().expect(PRESENT).checkpoint_files();
+                let checkpoint = files.expect("it has offered them before").freeze();
+                SnapshotWork::Checkpoint { meta, sidecar, checkpoint }
+            }
+            SnapshotJob::Sync { meta } => {
+                add(&self.counters.snapshots_begun, 1);
+                let job = self.machine.here.as_mut().expect(PRESENT).sync_job();
+                let job = job.expect("a state machine offers this job always or never");
+                SnapshotWork::Sync { meta, job }
+            }
+            SnapshotJob::Load { meta } => {
+                SnapshotWork::Load { meta, machine: self.machine.here.take().expect(PRESENT) }
+            }
+            job => SnapshotWork::Files(job),
+        }
+    }
+
+    fn freeze_snapshot(&mut self) -> Box<dyn Snapshot> {
+        add(&self.counters.snapshots_begun, 1);
+        self.machine.freeze(Freeze::Snapshot).expect("every state machine has snapshots")
     }
 
     /// Applies commands now, or on another thread if they could take long.

@@ -35,6 +35,8 @@ pub(crate) enum ApplicationMessage {
     Snapshot(SnapshotReply),
     /// Write the state to a new file, even if a snapshot or a checkpoint covers it.
     NewFile(SnapshotReply),
+    /// Write a further checkpoint file.
+    RenewCheckpoint,
     /// Open the newest snapshot for an export.
     OpenSnapshot(OpenReply),
     /// Stop the member.

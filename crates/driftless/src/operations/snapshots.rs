@@ -80,6 +80,12 @@ impl<M: StateMachine> Handle<M> {
         result.map_err(|error| SnapshotError::Export { file, error })
     }
 
+    /// Asks for a further checkpoint file, so that the state machine can free the data of the newest one.
+    #[doc(hidden)]
+    pub fn renew_checkpoint(&self) {
+        self.shared.inbox.send(ApplicationMessage::RenewCheckpoint);
+    }
+
     /// Takes a snapshot, and opens its file.
     pub(crate) async fn open_new_snapshot(&self) -> Result<io::Result<Export>, SnapshotError> {
         let least = self.snapshot().await?;

@@ -233,6 +233,15 @@ where
             SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
                 (Some(port.save(&meta, &sidecar, maker, frozen.as_mut())), None)
             }
+            SnapshotWork::Copy { meta, sidecar, maker, mut frozen } => {
+                (Some(port.save_copy(&meta, &sidecar, maker, frozen.as_mut())), None)
+            }
+            SnapshotWork::Stream { meta, sidecar, maker, frozen } => {
+                (Some(port.stream_copy(meta, &sidecar, maker, frozen)), None)
+            }
+            SnapshotWork::Checkpoint { meta, sidecar, checkpoint } => {
+                (Some(port.save_checkpoint(&meta, &sidecar, checkpoint)), None)
+            }
             SnapshotWork::Sync { meta, job } => (Some(port.sync(meta, job)), None),
             SnapshotWork::Load { meta, mut machine } => {
                 (Some(port.load(&meta, &mut machine)), Some(machine))
@@ -274,11 +283,21 @@ fn files<D: Disk + Clone>(port: &mut SnapshotPort<D>, job: SnapshotJob) -> Optio
             }
             None
         }
+        SnapshotJob::RemoveCopy => {
+            if let Err(error) = port.remove_copy() {
+                log::warn!("the copy of the state could not be removed: {error}");
+            }
+            None
+        }
         SnapshotJob::EndTransfers => {
             port.end_transfers();
             None
         }
-        SnapshotJob::Save { .. } | SnapshotJob::Sync { .. } | SnapshotJob::Load { .. } => {
+        SnapshotJob::Save { .. }
+        | SnapshotJob::Copy { .. }
+        | SnapshotJob::Checkpoint { .. }
+        | SnapshotJob::Sync { .. }
+        | SnapshotJob::Load { .. } => {
             unreachable!("these jobs are submitted together with the state machine")
         }
     }

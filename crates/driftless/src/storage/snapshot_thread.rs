@@ -10,7 +10,7 @@ use crate::inbox::{Inbox, Message, PanicGuard};
 use crate::storage::export_file::OpenReply;
 use bytes::Bytes;
 use driftless_node::log::SnapshotMeta;
-use driftless_node::machine::{Snapshot, SyncJob};
+use driftless_node::machine::{Checkpoint, Forkable, Snapshot, SyncJob};
 use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotJob};
 use parking_lot::Mutex;
 use std::io;
@@ -23,6 +23,12 @@ use tokio::sync::oneshot;
 pub(crate) enum SnapshotWork<M> {
     /// Write this frozen state.
     Save { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
+    /// Write this frozen state as a copy.
+    Copy { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
+    /// Keep this frozen state as a copy.
+    Stream { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Forkable> },
+    /// Write this checkpoint file.
+    Checkpoint { meta: SnapshotMeta, sidecar: Bytes, checkpoint: Checkpoint },
     /// Make the state machine durable up to this checkpoint.
     Sync { meta: SnapshotMeta, job: SyncJob },
     /// Load a snapshot into the state machine.
@@ -92,14 +98,15 @@ impl<M: Send + 'static> SnapshotThread<M> {
     }
 
     /// Submits a job.
-    pub(crate) fn submit(&self, work: SnapshotWork<M>) {
-        let work = match work {
-            SnapshotWork::Save { meta, sidecar, maker, frozen } => {
-                let frozen = Box::new(ThrottledSnapshot::new(frozen, self.cancel.0.clone()));
-                SnapshotWork::Save { meta, sidecar, maker, frozen }
-            }
-            other => other,
-        };
+    pub(crate) fn submit(&self, mut work: SnapshotWork<M>) {
+        if let SnapshotWork::Save { frozen, .. }
+        | SnapshotWork::Copy { frozen, .. }
+        | SnapshotWork::Checkpoint { checkpoint: Checkpoint { content: frozen, .. }, .. } =
+            &mut work
+        {
+            let unthrottled = std::mem::replace(frozen, Box::new(io::Cursor::new(Vec::new())));
+            *frozen = Box::new(ThrottledSnapshot::new(unthrottled, self.cancel.0.clone()));
+        }
         // Fails only if the thread panicked, which the consensus thread learns from the inbox.
         let _ = self.work.send(work);
     }

@@ -1,7 +1,7 @@
 //! The names of all snapshot files, by member.
 
 use crate::metadata::Slot;
-use driftless_node::log::snapshot::FileName;
+use driftless_node::log::snapshot::{FileKind, FileName};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// # Invariants
@@ -44,7 +44,8 @@ impl SnapshotNames {
 
     fn restore_invariants(&mut self, slot: Slot) {
         let names = &self.by_member[&slot];
-        let is_part = |name: &String| FileName::parse(name).is_some_and(|file| file.is_part);
+        let is_part =
+            |name: &String| FileName::parse(name).is_some_and(|file| file.kind == FileKind::Part);
         if names.len() > 1 || names.iter().any(is_part) {
             self.changing.insert(slot);
         } else {

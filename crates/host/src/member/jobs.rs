@@ -100,7 +100,11 @@ impl Jobs {
                     FilesOutcome::Done(snapshots.write_chunk(meta, maker, offset, &bytes, done))
                 })
             }
-            SnapshotJob::Sync { .. } | SnapshotJob::EndTransfers => {
+            SnapshotJob::Copy { .. }
+            | SnapshotJob::Checkpoint { .. }
+            | SnapshotJob::Sync { .. }
+            | SnapshotJob::RemoveCopy
+            | SnapshotJob::EndTransfers => {
                 unreachable!("a host enables no checkpoints")
             }
             SnapshotJob::RemoveOlder { keep } => Box::new(move |snapshots| {

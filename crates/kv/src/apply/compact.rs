@@ -18,6 +18,8 @@ use crate::store::{Held, StoreState, Sweep};
 const TRIM_MAX: usize = 64;
 /// Releasing a segment costs as much as checking this many records.
 const FREE_COST: usize = 64;
+/// The same for giving up some of its pages.
+const TRIM_PAGES_COST: usize = 16;
 
 /// The versions that are being read, and must not be removed.
 #[derive(Clone, Copy, Debug)]
@@ -56,11 +58,26 @@ impl StoreState {
         (self.sweep.cursor, self.sweep.edge) = (cursor, edge);
         self.versioned.arena.settle(horizon, cursor);
         self.count_held(horizon, self.compact_revision.min(pinned.oldest_of_clients), &mut budget);
+        while budget > 0 && self.versioned.arena.trim_next() {
+            budget = budget.saturating_sub(TRIM_PAGES_COST);
+        }
         while budget > 0 && !pinned.has_locations && self.evacuate(&mut budget) {}
         while budget > 0 && self.pack() {
             budget -= 1;
         }
         budget == 0
+    }
+
+    /// Whether no further version or page becomes obsolete while `horizon` is pinned.
+    pub(crate) fn has_swept(&self, horizon: i64) -> bool {
+        let arena = &self.versioned.arena;
+        let has_passed = |cursor: Cursor, until: i64| {
+            arena.log_record(arena.clamp(cursor)).is_none_or(|(_, next, _)| next.main >= until)
+        };
+        let Sweep { cursor, edge, .. } = self.sweep;
+        has_passed(cursor, horizon)
+            && has_passed(cursor.max(edge), horizon + 1)
+            && !arena.has_untrimmed()
     }
 
     /// Trims the keys of the records from `cursor` until a revision. Returns the position after them.

@@ -1,48 +1,82 @@
-//! Moves values between memory and the storage of the application, on a thread of the application.
+//! Moves values between memory and the value file, and returns the space of that file, on a thread of the application.
 
 use super::Reader;
-use crate::shared::LOCK_TIMEOUT;
-use crate::store::arena::Transfer;
-use crate::store::value::Values;
+use crate::eviction::Eviction;
+use std::io;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// The result of [`Reader::value_file_size`], in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ValueFileSize {
+    /// The pages with values that the store needs.
+    pub needed: u64,
+    /// The pages that a further checkpoint would free.
+    pub obsolete: u64,
+    /// The free pages that have disk space.
+    pub spare: u64,
+    /// About the size of a checkpoint.
+    pub checkpoint: u64,
+}
+
+impl ValueFileSize {
+    /// Whether a further checkpoint frees enough space to be worth its writes.
+    pub fn needs_checkpoint(&self, is_disk_full: bool) -> bool {
+        let worth_min = if is_disk_full {
+            256 << 10
+        } else {
+            (self.needed / 8).max(4 * self.checkpoint).max(16 << 20)
+        };
+        self.obsolete >= worth_min
+    }
+}
 
 impl Reader {
     /// Evicts some values, or reads back some that a compaction must move. Returns whether there may
-    /// be more to do. Reads and commands continue while it waits for the storage.
+    /// be more to do. Reads and commands continue while it waits for the file.
     pub fn transfer_values(&self) -> bool {
         let shared = self.shared();
         let Some(eviction) = shared.eviction.get() else { return false };
         let limit = eviction.resident_bytes_max;
         let transfer = shared.state.read().versioned.arena.next_transfer(limit);
-        let moved = transfer.as_ref().and_then(|transfer| transfer.execute(&*eviction.storage));
+        let moved = transfer.as_ref().and_then(|transfer| eviction.execute(transfer));
         let Some((transfer, moved)) = transfer.zip(moved) else { return false };
-        self.complete_transfer(transfer, moved);
+        shared.write_patiently().versioned.arena.complete_transfer(transfer, moved);
         true
     }
 
-    /// Loads some of the values that [`restore_file`](driftless_machine::StateMachine::restore_file)
-    /// has left in its snapshot, where reads are slow. Returns whether there may be more to do.
-    pub fn load_values(&self) -> bool {
-        let transfer = self.shared().state.read().versioned.arena.next_deferred();
-        let Some((transfer, eviction)) = transfer.zip(self.shared().eviction.get()) else {
-            return false;
+    /// Makes the values in the file durable, so that the next checkpoint has less to sync. After an error, the member
+    /// must stop.
+    pub fn sync_values(&self) -> io::Result<()> {
+        self.shared().eviction.get().map_or(Ok(()), |eviction| eviction.file.sync())
+    }
+
+    /// Finds the pages that have become free, for [`Self::value_file_size`]. It may wait for the file.
+    pub fn collect_free_pages(&self) {
+        self.eviction_with_state().inspect(|eviction| eviction.file.collect());
+    }
+
+    /// Returns the disk space of some spare pages. Returns whether there may be more.
+    pub fn return_spare_pages(&self) -> bool {
+        self.eviction_with_state().is_some_and(|eviction| eviction.file.return_spare())
+    }
+
+    /// The use of the value file.
+    pub fn value_file_size(&self) -> ValueFileSize {
+        let Some(Eviction { file, .. }) = self.eviction_with_state() else {
+            return ValueFileSize::default();
         };
-        if let Some(moved) = transfer.execute(&*eviction.storage) {
-            self.complete_transfer(transfer, moved);
+        let state = self.shared().state.read();
+        let needed = state.versioned.arena.stored_bytes() as u64;
+        ValueFileSize {
+            needed,
+            obsolete: file.used_bytes().saturating_sub(needed),
+            spare: file.spare_bytes(),
+            checkpoint: state.versioned.arena.checkpoint_bytes() as u64,
         }
-        true
     }
 
-    fn complete_transfer(&self, transfer: Transfer, moved: Values) {
-        // Outlives the lock: it may be the last user of a removed snapshot, which takes long to close.
-        let _source = transfer.source();
-        loop {
-            if let Some(mut state) = self.shared().state.try_write_for(LOCK_TIMEOUT) {
-                state.versioned.arena.complete_transfer(transfer, moved);
-                return;
-            }
-            // A long read holds the lock, and a waiting writer would block all other reads.
-            std::thread::park_timeout(10 * LOCK_TIMEOUT);
-        }
+    fn eviction_with_state(&self) -> Option<&Eviction> {
+        self.shared().eviction.get().filter(|eviction| eviction.has_state.load(Relaxed))
     }
 
     /// Whether [`Self::sweep`] can release segments, possibly after [`Self::transfer_values`].

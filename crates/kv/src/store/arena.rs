@@ -8,15 +8,22 @@
 //! and released.
 //!
 //! A segment stores the heads of its records and their values separately. The heads are always in
-//! memory. The values of a closed segment can be [evicted](crate::eviction).
+//! memory. The values of a closed segment can be [evicted](crate::eviction). Their pages in the
+//! value file become free one by one, so a segment with large values is seldom evacuated.
 
+mod page_uses;
+mod saved;
+mod segment;
 mod transfer;
 
-pub(crate) use transfer::Transfer;
+pub(crate) use page_uses::page_bytes;
+pub(crate) use transfer::{Moved, Transfer};
 
 use super::record::Record;
 use super::value::{Value, Values};
-use std::collections::{BTreeMap, VecDeque};
+use segment::{Segment, Sums};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// Each head is followed by the offset of its value, in this many bytes.
@@ -72,25 +79,6 @@ pub(crate) enum Kind {
     Settled,
 }
 
-struct Segment {
-    heads: Vec<u8>,
-    values: Values,
-    value_bytes: usize,
-    /// The size of all records, as in a snapshot.
-    size: usize,
-    /// Segments that were created later have higher numbers.
-    serial: u64,
-    kind: Kind,
-    /// The size of the readable records.
-    live: usize,
-    /// The revision of its last record. In the log, this is the highest one.
-    last: i64,
-    /// In the log: revision and offset of some of the records.
-    marks: Vec<(i64, u32)>,
-    /// Whether it was selected for evacuation.
-    evacuates: bool,
-}
-
 /// A position in the log. Valid as long as the records after it are pinned.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Cursor {
@@ -116,17 +104,16 @@ pub(crate) struct Arena {
     sparse_evicted: VecDeque<u32>,
     /// The closed segments whose values can be evicted, by their serial numbers.
     evictable: BTreeMap<u64, u32>,
-    /// The segments whose values are still in a snapshot, by their serial numbers.
-    deferred: BTreeMap<u64, u32>,
+    /// The segments whose extents have pages with only obsolete values.
+    untrimmed: BTreeSet<u32>,
     next_serial: u64,
     /// Buffers of evicted values, for the next segments. New memory costs a fault for each page.
     spare: Vec<Vec<u8>>,
-    /// The size of the values in memory.
-    resident: usize,
     segment_bytes: usize,
-    /// The size of all records, including obsolete ones.
-    total: usize,
+    sums: Sums,
+    /// The size of the readable records, and of their heads.
     live: usize,
+    live_heads: usize,
     head: Vec<u8>,
 }
 
@@ -143,13 +130,13 @@ impl Arena {
             sparse: VecDeque::new(),
             sparse_evicted: VecDeque::new(),
             evictable: BTreeMap::new(),
-            deferred: BTreeMap::new(),
+            untrimmed: BTreeSet::new(),
             next_serial: 0,
             spare: Vec::new(),
-            resident: 0,
             segment_bytes,
-            total: 0,
+            sums: Sums::default(),
             live: 0,
+            live_heads: 0,
             head: Vec::new(),
         }
     }
@@ -161,7 +148,7 @@ impl Arena {
 
     /// The size of all records, and of the readable ones.
     pub(crate) fn bytes(&self) -> (usize, usize) {
-        (self.total, self.live)
+        (self.sums.total, self.live)
     }
 
     fn segment(&self, segment: u32) -> &Segment {
@@ -170,6 +157,20 @@ impl Arena {
 
     fn segment_mut(&mut self, segment: u32) -> &mut Segment {
         self.segments[segment as usize].as_mut().expect("a location is in an existing segment")
+    }
+
+    /// Changes a segment, and the sums with it.
+    fn change(&mut self, number: u32, change: impl FnOnce(&mut Segment)) {
+        let segment = self.segment_mut(number);
+        let before = segment.sums();
+        change(segment);
+        let after = segment.sums();
+        self.sums.subtract(before);
+        self.sums.add(after);
+    }
+
+    pub(crate) fn is_settled(&self, location: Location) -> bool {
+        self.segment(location.segment()).kind == Kind::Settled
     }
 
     /// The record at a location.
@@ -215,13 +216,12 @@ impl Arena {
         head.clear();
         record.encode_head(&mut head);
         let value = record.value.unwrap_or_default().load();
-        let location = self.append_encoded(kind, record.main, &head, &value, value.len());
+        let location = self.append_encoded(kind, record.main, &head, &value);
         self.head = head;
         location
     }
 
-    /// Stores a valid record of revision `main` whose head is already encoded. If `value` is omitted,
-    /// its segment must be [deferred](Self::defer) before it is read.
+    /// Stores a valid record of revision `main` whose head is already encoded.
     #[inline]
     pub(crate) fn append_encoded(
         &mut self,
@@ -229,22 +229,37 @@ impl Arena {
         main: i64,
         head: &[u8],
         value: &[u8],
-        value_bytes: usize,
     ) -> Location {
-        let size = head.len() + value_bytes;
+        let size = head.len() + value.len();
         let (number, is_exclusive) = self.segment_with_space(kind, size);
         let segment = self.segment_mut(number);
         let Values::Open(values) = &mut segment.values else {
             unreachable!("a segment with space is open");
         };
+        let from = values.len();
+        values.extend_from_slice(value);
+        segment.value_bytes += value.len();
+
+        let location = self.add_head(number, main, head, from..from + value.len());
+        self.sums.add(Sums { total: size, resident: value.len(), stored: 0 });
+        if is_exclusive {
+            self.close(number);
+        }
+        location
+    }
+
+    /// Adds a readable record whose value has this place in its segment. The caller updates the sums.
+    #[inline]
+    fn add_head(&mut self, number: u32, main: i64, head: &[u8], value: Range<usize>) -> Location {
+        let size = head.len() + value.len();
+        let segment = self.segment_mut(number);
         let offset = segment.heads.len();
         segment.heads.extend_from_slice(head);
-        segment.heads.extend_from_slice(&(segment.value_bytes as u32).to_le_bytes());
-        values.extend_from_slice(value);
-        segment.value_bytes += value_bytes;
-        segment.size += size;
+        segment.heads.extend_from_slice(&(value.start as u32).to_le_bytes());
+        segment.pages.add(value);
+        segment.head_bytes += head.len();
         segment.live += size;
-        if kind == Kind::Log {
+        if segment.kind == Kind::Log {
             assert!(segment.last <= main, "revisions in the log do not decrease");
             let marked = segment.marks.last().map_or(0, |mark| mark.1 as usize);
             if offset >= marked + MARK_BYTES {
@@ -252,12 +267,8 @@ impl Arena {
             }
         }
         segment.last = segment.last.max(main);
-        self.total += size;
         self.live += size;
-        self.resident += value.len();
-        if is_exclusive {
-            self.close(number);
-        }
+        self.live_heads += head.len();
         Location::new(number, offset)
     }
 
@@ -287,19 +298,17 @@ impl Arena {
         } else {
             self.spare.pop().unwrap_or_else(|| Vec::with_capacity(self.segment_bytes))
         };
+        let number = self.add_segment(kind, Values::Open(values));
+        match kind {
+            Kind::Log => self.open_log = Some(number),
+            Kind::Settled => self.open_settled = Some(number),
+        }
+        (number, is_exclusive)
+    }
+
+    fn add_segment(&mut self, kind: Kind, values: Values) -> u32 {
         self.next_serial += 1;
-        let segment = Segment {
-            heads: Vec::new(),
-            values: Values::Open(values),
-            value_bytes: 0,
-            size: 0,
-            serial: self.next_serial,
-            kind,
-            live: 0,
-            last: i64::MIN,
-            marks: Vec::new(),
-            evacuates: false,
-        };
+        let segment = Segment::new(kind, self.next_serial, values, self.segment_bytes);
         let number = if let Some(number) = self.free.pop() {
             self.segments[number as usize] = Some(segment);
             number
@@ -307,15 +316,10 @@ impl Arena {
             self.segments.push(Some(segment));
             self.segments.len() as u32 - 1
         };
-        let open = Some(number);
-        match kind {
-            Kind::Log => {
-                self.log.push_back(number);
-                self.open_log = open;
-            }
-            Kind::Settled => self.open_settled = open,
+        if kind == Kind::Log {
+            self.log.push_back(number);
         }
-        (number, is_exclusive)
+        number
     }
 
     /// Further records begin new segments.
@@ -352,12 +356,25 @@ impl Arena {
     /// Marks a record as obsolete.
     pub(crate) fn mark_obsolete(&mut self, location: Location) {
         let (record, head_bytes) = self.record_and_head_bytes(location);
-        let size = head_bytes + record.value.map_or(0, Value::len);
-        let segment = self.segment_mut(location.segment());
-        segment.heads[location.offset() + head_bytes + VALUE_OFFSET_BYTES - 1] |= OBSOLETE;
-        segment.live -= size;
-        self.live -= size;
-        self.evacuate_if_sparse(location.segment());
+        let (number, length) = (location.segment(), record.value.map_or(0, Value::len));
+        let mut frees_page = false;
+        self.change(number, |segment| {
+            let place: &mut [u8; VALUE_OFFSET_BYTES] = segment.heads
+                [location.offset() + head_bytes..]
+                .first_chunk_mut()
+                .expect("it follows the head");
+            let from = u32::from_le_bytes(*place) as usize;
+            place[VALUE_OFFSET_BYTES - 1] |= OBSOLETE;
+
+            let pages = segment.pages.used_pages();
+            segment.pages.remove(from..from + length);
+            segment.live -= head_bytes + length;
+            frees_page = segment.extent.is_some() && segment.pages.used_pages() < pages;
+        });
+        self.live -= head_bytes + length;
+        self.live_heads -= head_bytes;
+        self.untrimmed.extend(frees_page.then_some(number));
+        self.evacuate_if_sparse(number);
     }
 
     /// Whether a record was marked as obsolete. This costs less than a search of the index.
@@ -366,16 +383,14 @@ impl Arena {
         self.segment(location.segment()).heads[end - 1] & OBSOLETE != 0
     }
 
-    /// Selects a segment for evacuation if this releases at least half of its size.
+    /// Selects a segment for evacuation if that is worth its writes.
     fn evacuate_if_sparse(&mut self, number: u32) {
         let open = self.open_settled == Some(number);
         let segment = self.segment_mut(number);
-        let sparse = segment.live * 2 <= segment.size;
-        if segment.kind == Kind::Settled && sparse && !segment.evacuates && !open {
+        if segment.kind == Kind::Settled && !segment.evacuates && !open && segment.is_sparse() {
             segment.evacuates = true;
             let serial = segment.serial;
             if matches!(segment.values, Values::Evicted(_)) {
-                self.deferred.remove(&serial);
                 self.sparse_evicted.push_back(number);
             } else {
                 self.evictable.remove(&serial);
@@ -413,10 +428,8 @@ impl Arena {
         let segment =
             self.segments[number as usize].take().expect("a segment is released only once");
         assert_eq!(segment.live, 0, "a released segment has no readable records");
-        self.total -= segment.size;
-        if !matches!(segment.values, Values::Evicted(_)) {
-            self.resident -= segment.value_bytes;
-        }
+        self.sums.subtract(segment.sums());
+        self.untrimmed.remove(&number);
         self.free.push(number);
     }
 
@@ -444,7 +457,7 @@ impl Arena {
         let mut bytes = 0;
         for number in self.log.iter().take(before + 1).rev() {
             let segment = self.segment(*number);
-            bytes += segment.size;
+            bytes += segment.size();
             if bytes > bytes_max {
                 return segment.last.min(revision);
             }

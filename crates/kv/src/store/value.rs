@@ -86,7 +86,7 @@ impl<'a> Value<'a> {
 
 /// Collects values and other bytes. Evicted values are read at the end, which needs no lock of the
 /// state, and neighbours share a read.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct ValueBuffer {
     bytes: Vec<u8>,
     missing: Vec<Missing>,

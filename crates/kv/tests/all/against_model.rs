@@ -1,7 +1,7 @@
 //! Random histories: every reply, every read at every revision and every event must match the
 //! model.
 
-use crate::deferred_values::restore_file;
+use crate::checkpoints::{load, save};
 use crate::eviction::{evicting, transfer_all};
 use crate::model::Model;
 use crate::random::Random;
@@ -59,7 +59,6 @@ fn many_random_histories_match_the_model() {
 
 fn compare_histories(hundreds: u64) {
     let (mut applied, mut refused, mut compactions, mut evicted_reads) = (0, 0, 0, 0);
-    let mut loads = 0;
     for seed in 0..100 * hundreds {
         let mut random = Random(seed);
         // With small segments a history spans several, which are freed while it runs.
@@ -101,11 +100,12 @@ fn compare_histories(hundreds: u64) {
         let bytes = snapshot(&mut store, 100);
         assert_eq!(snapshot(&mut batched, 1 << 20), bytes, "{context}");
         evicted_reads += disk.reads.load(Relaxed);
-        let (mut restored, _) = evicting(segment_bytes, resident_bytes);
+        let checkpoint = save(&mut store);
+        let mut restored = disk.after_power_cut(&mut random).store(segment_bytes, resident_bytes);
         if seed % 3 == 0 {
             restored.restore(&mut &bytes[..]).expect("a whole snapshot");
         } else {
-            restore_file(&mut restored, &bytes);
+            load(&mut restored, &checkpoint.bytes).expect("a whole checkpoint")();
         }
         let reader = restored.reader();
         assert_eq!(reader.hash(0), batched.reader().hash(0), "{context}");
@@ -117,13 +117,11 @@ fn compare_histories(hundreds: u64) {
             let command = random.command(model.revision);
             let expected = model.apply(&command);
             assert_eq!(apply(&mut restored, command.clone()), expected, "{command:?}, {context}");
-            loads += u64::from(random.one_in(2) && reader.load_values());
             reader.transfer_values();
         }
         check_events(&reader, &model, &context);
     }
     assert!(evicted_reads as u64 > 334 * hundreds, "{evicted_reads} reads of evicted values");
-    assert!(loads > 17 * hundreds, "{loads} segments were loaded from snapshots");
     assert!(applied > 1_000 * hundreds, "{applied} were applied");
     assert!(refused > 100 * hundreds, "{refused} were refused");
     assert!(compactions > 17 * hundreds, "{compactions} compactions");

@@ -1,71 +1,23 @@
 //! Values that are evicted from memory. `against_model.rs` checks that all replies stay the same.
 
 use crate::support::{do_compact, do_put, range, snapshot};
-use driftless_kv::{Store, StoredValues, ValueStorage};
+use crate::value_disk::Disk;
+use driftless_kv::Store;
 use driftless_machine::StateMachine;
-use std::io;
-use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
-
-/// The state of a storage in memory.
-#[derive(Default)]
-pub struct Disk {
-    pub bytes: AtomicUsize,
-    pub reads: AtomicUsize,
-    pub requests: AtomicUsize,
-    pub load_requests: AtomicUsize,
-    pub is_full: AtomicBool,
-    pub is_uncached: AtomicBool,
-}
-
-struct Storage(Arc<Disk>);
-struct Stored(Arc<Disk>, Vec<u8>);
-
-impl ValueStorage for Storage {
-    fn write(&self, values: &[u8]) -> Option<Arc<dyn StoredValues>> {
-        if self.0.is_full.load(Relaxed) {
-            return None;
-        }
-        self.0.bytes.fetch_add(values.len(), Relaxed);
-        Some(Arc::new(Stored(Arc::clone(&self.0), values.to_vec())))
-    }
-
-    fn request_transfer(&self) {
-        self.0.requests.fetch_add(1, Relaxed);
-    }
-
-    fn request_load(&self) {
-        self.0.load_requests.fetch_add(1, Relaxed);
-    }
-
-    fn snapshot_lost(&self, error: io::Error) -> ! {
-        panic!("the snapshot is lost: {error}")
-    }
-}
-
-impl StoredValues for Stored {
-    fn read(&self, range: Range<usize>) -> Vec<u8> {
-        self.0.reads.fetch_add(1, Relaxed);
-        self.1[range].to_vec()
-    }
-
-    fn read_if_cached(&self, range: Range<usize>) -> Option<Vec<u8>> {
-        (!self.0.is_uncached.load(Relaxed)).then(|| self.read(range))
-    }
-}
-
-impl Drop for Stored {
-    fn drop(&mut self) {
-        self.0.bytes.fetch_sub(self.1.len(), Relaxed);
-    }
-}
+use std::sync::atomic::Ordering::Relaxed;
 
 /// A store that keeps `resident_bytes` of values in memory.
 pub fn evicting(segment_bytes: usize, resident_bytes: usize) -> (Store, Arc<Disk>) {
-    let (store, disk) = (Store::with_segment_bytes(segment_bytes), Arc::<Disk>::default());
-    store.evict_values_to(Arc::new(Storage(Arc::clone(&disk))), resident_bytes);
-    (store, disk)
+    let disk = Arc::<Disk>::default();
+    (disk.store(segment_bytes, resident_bytes), disk)
+}
+
+/// The size of the pages that are not free.
+pub fn used_bytes(store: &Store) -> usize {
+    store.reader().collect_free_pages();
+    let size = store.reader().value_file_size();
+    (size.needed + size.obsolete) as usize
 }
 
 pub fn transfer_all(store: &Store) {
@@ -132,19 +84,19 @@ fn a_compaction_releases_the_storage_without_reads_by_the_writer() {
         fill(&mut store, (0..1000).filter(|key| key % 10 > 0));
     }
     transfer_all(&store);
-    assert!(disk.bytes.load(Relaxed) > 350_000);
+    assert!(used_bytes(&store) > 350_000);
     do_compact(&mut store, reader.revision()).unwrap();
     while reader.sweep() {}
     assert_eq!(disk.reads.load(Relaxed), 0);
     while reader.sweep() | reader.transfer_values() {}
-    let bytes = disk.bytes.load(Relaxed) + reader.resident_value_bytes() as usize;
+    let bytes = used_bytes(&store) + reader.resident_value_bytes() as usize;
     assert!((100_000..110_000).contains(&bytes), "{bytes} bytes");
     assert_complete(&store);
 }
 
 #[test]
 fn transfers_run_concurrently_with_writes_and_restores() {
-    let (mut store, disk) = evicting(4096, 0);
+    let (mut store, _) = evicting(4096, 0);
     let reader = store.reader();
     fill(&mut store, 0..1000);
     std::thread::scope(|scope| {
@@ -171,5 +123,5 @@ fn transfers_run_concurrently_with_writes_and_restores() {
     });
     while reader.sweep() || reader.transfer_values() {}
     assert!(reader.resident_value_bytes() <= 2 * 4096);
-    assert!(disk.bytes.load(Relaxed) <= 210_000);
+    assert!(used_bytes(&store) <= 210_000);
 }

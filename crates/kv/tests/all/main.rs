@@ -8,10 +8,10 @@
 mod against_model;
 mod auth;
 mod auth_property;
+mod checkpoints;
 mod compaction;
 mod concurrent_reads;
 mod current_revision;
-mod deferred_values;
 mod eviction;
 mod given_up_reads;
 mod lease_holders;
@@ -30,4 +30,5 @@ mod snapshots;
 mod standby;
 mod support;
 mod untrusted_input;
+mod value_disk;
 mod watch;

@@ -4,6 +4,7 @@
 
 use super::{FileName, SnapshotError};
 use crate::api::SnapshotMeta;
+use crate::disk::DiskFile;
 use crate::error::Damage;
 use driftless_codec::membership::{membership_words, read_membership};
 use driftless_raft::{GroupId, Position};
@@ -11,6 +12,8 @@ use driftless_raft::{GroupId, Position};
 const MAGIC: &[u8; 8] = b"DRIFTsnp";
 const END_MAGIC: &[u8; 8] = b"DRIFTend";
 const FORMAT: u32 = 1;
+/// The format of a checkpoint file, so that earlier programs ask for a newer one.
+const CHECKPOINT_FORMAT: u32 = 2;
 /// Bytes of payload in a block.
 pub(super) const BLOCK: usize = 64 << 10;
 /// The part of a block before its payload: checksum and length.
@@ -18,11 +21,28 @@ pub(super) const BLOCK_HEAD: usize = 8;
 const FIXED: usize = 8 + 4 + 4 + 4 * 8;
 pub(super) const END_BYTES: usize = 8 + 8 + 4;
 
+/// The format of a file, and the word of its header whose meaning depends on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    Snapshot { maker: u64 },
+    Checkpoint { copy_bytes: u64 },
+}
+
+/// For a checkpoint file: about the size of a whole snapshot. The header is not verified.
+pub(crate) fn copy_bytes_of(file: &impl DiskFile) -> Option<u64> {
+    /// Damage must not overflow a sum of sizes.
+    const BYTES_MAX: u64 = 1 << 48;
+    let mut start = [0; 32];
+    file.read_at(&mut start, 0).ok()?;
+    let copy_bytes = u64::from_le_bytes(*start.last_chunk().expect("eight bytes"));
+    (start[8..12] == CHECKPOINT_FORMAT.to_le_bytes()).then_some(copy_bytes.min(BYTES_MAX))
+}
+
 /// The header of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) group: GroupId,
-    pub(super) maker: u64,
+    pub(super) origin: Origin,
     pub(super) meta: SnapshotMeta,
     /// Set by [`Header::encode`] and [`Header::parse`].
     pub(super) checksum: u32,
@@ -30,19 +50,23 @@ pub(super) struct Header {
 }
 
 impl Header {
-    pub(super) fn encode(group: GroupId, meta: &SnapshotMeta, maker: u64) -> (Self, Vec<u8>) {
+    pub(super) fn encode(group: GroupId, meta: &SnapshotMeta, origin: Origin) -> (Self, Vec<u8>) {
+        let (format, origin_word) = match origin {
+            Origin::Snapshot { maker } => (FORMAT, maker),
+            Origin::Checkpoint { copy_bytes } => (CHECKPOINT_FORMAT, copy_bytes),
+        };
         let members = membership_words(&meta.membership);
         let mut bytes = Vec::with_capacity(FIXED + 8 * members.len() + 4);
         bytes.extend_from_slice(MAGIC);
-        bytes.extend_from_slice(&FORMAT.to_le_bytes());
+        bytes.extend_from_slice(&format.to_le_bytes());
         bytes.extend_from_slice(&(BLOCK as u32).to_le_bytes());
-        let words = [group.0, maker, meta.last.term.0, meta.last.index.0];
+        let words = [group.0, origin_word, meta.last.term.0, meta.last.index.0];
         for word in words.into_iter().chain(members) {
             bytes.extend_from_slice(&word.to_le_bytes());
         }
         let checksum = crc32c::crc32c(&bytes);
         bytes.extend_from_slice(&checksum.to_le_bytes());
-        let header = Self { group, maker, meta: meta.clone(), checksum, len: bytes.len() };
+        let header = Self { group, origin, meta: meta.clone(), checksum, len: bytes.len() };
         (header, bytes)
     }
 
@@ -68,13 +92,16 @@ impl Header {
         if claimed != checksum.to_le_bytes() {
             return Err(damage().into());
         }
-        if format > FORMAT || block != BLOCK {
-            return Err(SnapshotError::NewerFormat { found: format, known: FORMAT });
+        if format > CHECKPOINT_FORMAT || block != BLOCK {
+            return Err(SnapshotError::NewerFormat { found: format, known: CHECKPOINT_FORMAT });
         }
         let last = Position::new(word(32)?, word(40)?);
         let header = Self {
             group: GroupId(word(16)?),
-            maker: word(24)?,
+            origin: match format {
+                CHECKPOINT_FORMAT => Origin::Checkpoint { copy_bytes: word(24)? },
+                _ => Origin::Snapshot { maker: word(24)? },
+            },
             meta: SnapshotMeta { last, membership },
             checksum,
             len: end + 4,

@@ -3,11 +3,15 @@
 //! A snapshot is written to a file with the suffix `.part`, synced, and then renamed. So a
 //! file without that suffix is complete. It belongs to the group only once a record of the log
 //! names it; the previous snapshot must be kept until that record is durable.
+//!
+//! A *checkpoint file* has the name of a snapshot, but refers to other files of its member, so it cannot be sent. A
+//! *copy* is a snapshot with the suffix `.copy`, which is only sent: no record names it.
 
 mod format;
 mod reader;
 mod writer;
 
+pub(crate) use format::copy_bytes_of;
 pub use reader::SnapshotReader;
 pub use writer::SnapshotWriter;
 
@@ -15,6 +19,7 @@ use crate::api::SnapshotMeta;
 use crate::disk::Disk;
 use crate::error::Damage;
 use driftless_raft::{GroupId, Position};
+use format::Origin;
 use std::io;
 
 pub(crate) const DIRECTORY: &str = "snapshots";
@@ -71,17 +76,20 @@ impl<D: Disk + Clone> SnapshotStore<D> {
         Self { disk }
     }
 
-    /// Opens the snapshots on `disk`. Incomplete snapshots are kept, so that they can be resumed,
+    /// Opens the snapshots on `disk`, and removes the copies. Incomplete snapshots are kept, so that they can be resumed,
     /// unless the group has a complete snapshot that is at least as new.
     pub fn open(disk: D) -> io::Result<Self> {
         disk.sync_directory(DIRECTORY)?;
         let store = Self { disk };
         let mut removed = false;
         let files = store.files()?;
-        for file in files.iter().filter(|file| file.is_part) {
-            let is_stale = files.iter().any(|whole| {
-                !whole.is_part && whole.group == file.group && whole.last >= file.last
-            });
+        for file in files.iter().filter(|file| file.kind != FileKind::Whole) {
+            let is_stale = file.kind == FileKind::Copy
+                || files.iter().any(|whole| {
+                    whole.kind == FileKind::Whole
+                        && whole.group == file.group
+                        && whole.last >= file.last
+                });
             if is_stale {
                 store.disk.remove(&file.name())?;
                 removed = true;
@@ -116,11 +124,41 @@ impl<D: Disk + Clone> SnapshotStore<D> {
         meta: &SnapshotMeta,
         maker: u64,
     ) -> Result<SnapshotWriter<D>, SnapshotError> {
-        for file in self.files()?.iter().filter(|file| file.is_part && file.group == group) {
+        self.begin_file(FileName::whole(group, meta.last), meta, Origin::Snapshot { maker })
+    }
+
+    /// Like [`Self::begin`], for a copy. The previous copy of the group is removed.
+    pub fn begin_copy(
+        &self,
+        group: GroupId,
+        meta: &SnapshotMeta,
+        maker: u64,
+    ) -> Result<SnapshotWriter<D>, SnapshotError> {
+        self.remove_copies(group)?;
+        let name = FileName { group, last: meta.last, kind: FileKind::Copy };
+        self.begin_file(name, meta, Origin::Snapshot { maker })
+    }
+
+    /// Like [`Self::begin`], for a checkpoint file. The log leaves `copy_bytes` free for a copy of its state.
+    pub fn begin_checkpoint(
+        &self,
+        group: GroupId,
+        meta: &SnapshotMeta,
+        copy_bytes: u64,
+    ) -> Result<SnapshotWriter<D>, SnapshotError> {
+        self.begin_file(FileName::whole(group, meta.last), meta, Origin::Checkpoint { copy_bytes })
+    }
+
+    fn begin_file(
+        &self,
+        name: FileName,
+        meta: &SnapshotMeta,
+        origin: Origin,
+    ) -> Result<SnapshotWriter<D>, SnapshotError> {
+        for file in self.files_of(name.group)?.filter(|file| file.kind == FileKind::Part) {
             self.disk.remove(&file.name())?;
         }
-        let name = FileName { group, last: meta.last, is_part: true };
-        SnapshotWriter::begin(self.disk.clone(), name, meta, maker)
+        SnapshotWriter::begin(self.disk.clone(), name, meta, origin)
     }
 
     /// Resumes an incomplete snapshot after [`SnapshotWriter::received`] bytes. `None` if
@@ -131,8 +169,7 @@ impl<D: Disk + Clone> SnapshotStore<D> {
         meta: &SnapshotMeta,
         maker: u64,
     ) -> Result<Option<SnapshotWriter<D>>, SnapshotError> {
-        let name = FileName { group, last: meta.last, is_part: true };
-        SnapshotWriter::resume(self.disk.clone(), name, meta, maker)
+        SnapshotWriter::resume(self.disk.clone(), FileName::whole(group, meta.last), meta, maker)
     }
 
     /// Opens the snapshot of `group` at `last`.
@@ -141,13 +178,30 @@ impl<D: Disk + Clone> SnapshotStore<D> {
         group: GroupId,
         last: Position,
     ) -> Result<SnapshotReader<D::File>, SnapshotError> {
-        SnapshotReader::open(&self.disk, FileName { group, last, is_part: false })
+        SnapshotReader::open(&self.disk, FileName::whole(group, last))
+    }
+
+    /// Opens a snapshot or a copy of `group` that another member can load: the one at `preferred`, or else the newest.
+    pub fn read_to_send(
+        &self,
+        group: GroupId,
+        preferred: Option<Position>,
+    ) -> Result<SnapshotReader<D::File>, SnapshotError> {
+        let mut files: Vec<_> =
+            self.files_of(group)?.filter(|file| file.kind != FileKind::Part).collect();
+        files.sort_by_key(|it| (Some(it.last) == preferred, it.last, it.kind == FileKind::Copy));
+        for file in files.into_iter().rev() {
+            let reader = SnapshotReader::open(&self.disk, file)?;
+            if !reader.is_checkpoint() {
+                return Ok(reader);
+            }
+        }
+        Err(SnapshotError::NotFound)
     }
 
     /// The complete snapshots of `group`, oldest first.
     pub fn list(&self, group: GroupId) -> io::Result<Vec<Position>> {
-        let files = self.files()?;
-        let whole = files.iter().filter(|file| file.group == group && !file.is_part);
+        let whole = self.files_of(group)?.filter(|file| file.kind == FileKind::Whole);
         let mut positions: Vec<Position> = whole.map(|file| file.last).collect();
         positions.sort_unstable();
         Ok(positions)
@@ -156,14 +210,25 @@ impl<D: Disk + Clone> SnapshotStore<D> {
     /// Removes the snapshots of `group` older than `keep`. To be called once a record that names
     /// `keep` is durable, and when the older snapshots are no longer read.
     pub fn remove_older(&self, group: GroupId, keep: Position) -> io::Result<()> {
+        self.remove_if(group, |file| file.kind != FileKind::Copy && file.last < keep)
+    }
+
+    /// Removes the copy of `group`.
+    pub fn remove_copies(&self, group: GroupId) -> io::Result<()> {
+        self.remove_if(group, |file| file.kind == FileKind::Copy)
+    }
+
+    fn remove_if(&self, group: GroupId, is_unused: impl Fn(&FileName) -> bool) -> io::Result<()> {
         let mut removed = false;
-        for file in self.files()? {
-            if file.group == group && file.last < keep {
-                self.disk.remove(&file.name())?;
-                removed = true;
-            }
+        for file in self.files_of(group)?.filter(is_unused) {
+            self.disk.remove(&file.name())?;
+            removed = true;
         }
         if removed { self.disk.sync_directory(DIRECTORY) } else { Ok(()) }
+    }
+
+    fn files_of(&self, group: GroupId) -> io::Result<impl Iterator<Item = FileName>> {
+        Ok(self.files()?.into_iter().filter(move |file| file.group == group))
     }
 
     fn files(&self) -> io::Result<Vec<FileName>> {
@@ -177,29 +242,54 @@ pub struct FileName {
     /// The group of the snapshot.
     pub group: GroupId,
     pub(crate) last: Position,
-    /// Whether the file is incomplete.
-    pub is_part: bool,
+    /// What its suffix says.
+    pub kind: FileKind,
+}
+
+/// The kinds of files among the snapshots.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FileKind {
+    /// A snapshot or a checkpoint file, which the log may name.
+    Whole,
+    /// An incomplete file.
+    Part,
+    /// A snapshot that is only sent.
+    Copy,
 }
 
 impl FileName {
+    pub(crate) fn whole(group: GroupId, last: Position) -> Self {
+        Self { group, last, kind: FileKind::Whole }
+    }
+
     /// The path on the disk.
     pub(crate) fn name(&self) -> String {
-        let Self { group, last, is_part } = self;
-        let part = if *is_part { ".part" } else { "" };
-        format!("{DIRECTORY}/{:016x}-{:016x}-{:016x}{part}", group.0, last.index.0, last.term.0)
+        let Self { group, last, kind } = self;
+        let suffix = match kind {
+            FileKind::Whole => "",
+            FileKind::Part => ".part",
+            FileKind::Copy => ".copy",
+        };
+        format!("{DIRECTORY}/{:016x}-{:016x}-{:016x}{suffix}", group.0, last.index.0, last.term.0)
+    }
+
+    /// The path on the disk until the file is complete.
+    fn name_of_part(&self) -> String {
+        Self { kind: FileKind::Part, ..*self }.name()
     }
 
     /// Parses a name from a directory listing, with or without the directory.
     pub fn parse(listed: &str) -> Option<Self> {
         let name = listed.strip_prefix("snapshots/").unwrap_or(listed);
-        let (stem, is_part) = match name.strip_suffix(".part") {
-            Some(stem) => (stem, true),
-            None => (name, false),
+        let (stem, kind) = match name.split_once('.') {
+            None => (name, FileKind::Whole),
+            Some((stem, "part")) => (stem, FileKind::Part),
+            Some((stem, _)) => (stem, FileKind::Copy),
         };
         let mut words = stem.split('-').map(|digits| u64::from_str_radix(digits, 16));
         let mut next = || words.next()?.ok();
         let (group, index, term) = (next()?, next()?, next()?);
-        let parsed = Self { group: GroupId(group), last: Position::new(term, index), is_part };
+        let parsed = Self { group: GroupId(group), last: Position::new(term, index), kind };
         (parsed.name().strip_prefix("snapshots/") == Some(name)).then_some(parsed)
     }
 }

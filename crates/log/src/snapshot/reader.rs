@@ -1,6 +1,6 @@
 //! Reading any part of a snapshot. Each block is verified.
 
-use super::format::{BLOCK, BLOCK_HEAD, END_BYTES, Header, parse_block_head};
+use super::format::{BLOCK, BLOCK_HEAD, END_BYTES, Header, Origin, parse_block_head};
 use super::{FileName, SnapshotError};
 use crate::api::SnapshotMeta;
 use crate::disk::{Disk, DiskFile};
@@ -49,9 +49,17 @@ impl<F: DiskFile> SnapshotReader<F> {
     }
 
     /// The member that encoded the snapshot; see
-    /// [`SnapshotStore::begin`](super::SnapshotStore::begin).
-    pub fn maker(&self) -> u64 {
-        self.header.maker
+    /// [`SnapshotStore::begin`](super::SnapshotStore::begin). `None` for a checkpoint file.
+    pub fn maker(&self) -> Option<u64> {
+        match self.header.origin {
+            Origin::Snapshot { maker } => Some(maker),
+            Origin::Checkpoint { .. } => None,
+        }
+    }
+
+    /// Whether it refers to other files of its member.
+    pub fn is_checkpoint(&self) -> bool {
+        self.maker().is_none()
     }
 
     /// The length in bytes.
@@ -124,17 +132,5 @@ impl<F: DiskFile> io::Read for SnapshotReader<F> {
         buffer[..count].copy_from_slice(&rest[..count]);
         self.cursor += count as u64;
         Ok(count)
-    }
-}
-
-impl<F> io::Seek for SnapshotReader<F> {
-    fn seek(&mut self, to: io::SeekFrom) -> io::Result<u64> {
-        let cursor = match to {
-            io::SeekFrom::Start(offset) => Some(offset),
-            io::SeekFrom::Current(distance) => self.cursor.checked_add_signed(distance),
-            io::SeekFrom::End(distance) => self.len.checked_add_signed(distance),
-        };
-        self.cursor = cursor.ok_or(io::ErrorKind::InvalidInput)?;
-        Ok(self.cursor)
     }
 }

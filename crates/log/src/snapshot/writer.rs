@@ -1,6 +1,6 @@
 //! Writing a snapshot, block by block.
 
-use super::format::{BLOCK, BLOCK_HEAD, Header, parse_block_head};
+use super::format::{BLOCK, BLOCK_HEAD, Header, Origin, parse_block_head};
 use super::{DIRECTORY, FileName, SnapshotError};
 use crate::api::SnapshotMeta;
 use crate::disk::{Disk, DiskFile};
@@ -18,6 +18,7 @@ const BLOCKS_PER_RARE_SYNC: u64 = 32 * BLOCKS_PER_SYNC;
 pub struct SnapshotWriter<D: Disk> {
     disk: D,
     file: D::File,
+    /// The name of the complete file.
     name: FileName,
     header: Header,
     /// The number of complete blocks written.
@@ -32,10 +33,10 @@ impl<D: Disk> SnapshotWriter<D> {
         disk: D,
         name: FileName,
         meta: &SnapshotMeta,
-        maker: u64,
+        origin: Origin,
     ) -> Result<Self, SnapshotError> {
-        let mut file = disk.create(&name.name())?;
-        let (header, bytes) = Header::encode(name.group, meta, maker);
+        let mut file = disk.create(&name.name_of_part())?;
+        let (header, bytes) = Header::encode(name.group, meta, origin);
         file.write_at(&bytes, 0)?;
         Ok(Self::new(disk, file, name, header))
     }
@@ -57,11 +58,11 @@ impl<D: Disk> SnapshotWriter<D> {
         meta: &SnapshotMeta,
         maker: u64,
     ) -> Result<Option<Self>, SnapshotError> {
-        let file = match disk.open(&name.name()) {
+        let file = match disk.open(&name.name_of_part()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             other => other?,
         };
-        let (header, bytes) = Header::encode(name.group, meta, maker);
+        let (header, bytes) = Header::encode(name.group, meta, Origin::Snapshot { maker });
         let mut found = vec![0; bytes.len()];
         match file.read_at(&mut found, 0) {
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
@@ -126,7 +127,7 @@ impl<D: Disk> SnapshotWriter<D> {
         self.file.sync().inspect_err(|_| {
             // The kernel treats the pages as clean now. If the file were resumed, the snapshot
             // would seem to be durable although these pages are not.
-            let _ = self.disk.remove(&self.name.name());
+            let _ = self.disk.remove(&self.name.name_of_part());
         })
     }
 
@@ -141,15 +142,14 @@ impl<D: Disk> SnapshotWriter<D> {
         // An earlier, longer attempt may have left data after the end.
         self.file.set_len(end + super::format::END_BYTES as u64)?;
         self.sync()?;
-        let whole = FileName { is_part: false, ..self.name };
-        self.disk.rename(&self.name.name(), &whole.name())?;
+        self.disk.rename(&self.name.name_of_part(), &self.name.name())?;
         Ok(self.disk.sync_directory(DIRECTORY)?)
     }
 
     /// Removes the incomplete file.
     pub fn abandon(self) -> Result<(), SnapshotError> {
         drop(self.file);
-        Ok(self.disk.remove(&self.name.name())?)
+        Ok(self.disk.remove(&self.name.name_of_part())?)
     }
 
     fn write_block(&mut self) -> io::Result<()> {

@@ -38,7 +38,7 @@ fn reads_of_any_size_return_the_content() {
         write(&store, &meta, &payload, 1 + length / 7).unwrap();
         disk.crash(index as u64);
         let mut reader = store.read(GROUP, meta.last).unwrap();
-        assert_eq!((reader.meta(), reader.len(), reader.maker()), (&meta, length as u64, 1));
+        assert_eq!((reader.meta(), reader.len(), reader.maker()), (&meta, length as u64, Some(1)));
         reader.verify().unwrap();
         let mut all = Vec::new();
         reader.read_to_end(&mut all).unwrap();

@@ -188,7 +188,7 @@ impl Node {
         }
         if last <= self.raft.last_applied() && self.raft.log_terms().position_at(last).is_some() {
             self.snapshots.set_newest(meta.clone());
-            self.snapshots.depend_on_file(meta.last);
+            self.snapshots.depend_on_file();
             if self.is_worth_loading(last) {
                 self.snapshots.request_load(meta.clone());
             }

@@ -132,6 +132,23 @@ pub enum SnapshotJob {
         /// directory.
         maker: u64,
     },
+    /// Like [`SnapshotJob::Save`], but the file is only for followers and exports, and replaces the previous copy.
+    /// A state machine with checkpoint files is only frozen, and encoded while it is sent.
+    Copy {
+        /// The last entry that the copy covers, and the membership.
+        meta: SnapshotMeta,
+        /// The node's own state.
+        sidecar: Bytes,
+        /// The author of the file.
+        maker: u64,
+    },
+    /// Like [`SnapshotJob::Save`], for a checkpoint file. Answered with [`SnapshotDone::Synced`].
+    Checkpoint {
+        /// The last applied entry, and the membership.
+        meta: SnapshotMeta,
+        /// The node's own state.
+        sidecar: Bytes,
+    },
     /// Get the [job that syncs](driftless_machine::StateMachine::sync_job) the state machine now, while nothing is
     /// being applied, and run it in the background. Answered with [`SnapshotDone::Synced`].
     Sync {
@@ -172,6 +189,8 @@ pub enum SnapshotJob {
         /// The snapshot that the log refers to.
         keep: Position,
     },
+    /// Remove the copy. There is no answer.
+    RemoveCopy,
     /// Close the files of all transfers, which have ended. There is no answer.
     EndTransfers,
 }
@@ -179,12 +198,12 @@ pub enum SnapshotJob {
 /// The result of a snapshot job.
 #[derive(Debug)]
 pub enum SnapshotDone {
-    /// [`SnapshotJob::Save`] is done.
+    /// [`SnapshotJob::Save`] or [`SnapshotJob::Copy`] is done.
     Saved {
         /// The snapshot, which is durable, or the error.
         result: Result<SnapshotMeta, String>,
     },
-    /// [`SnapshotJob::Sync`] is done.
+    /// [`SnapshotJob::Sync`] or [`SnapshotJob::Checkpoint`] is done.
     Synced {
         /// The checkpoint, which is durable, or the error.
         result: Result<SnapshotMeta, String>,

@@ -2,11 +2,13 @@
 
 mod copies;
 pub(crate) mod snapshot_port;
+mod streamed_copy;
 mod transfers;
 pub(crate) mod turns;
 mod window;
 
 use crate::port::NodeOptions;
+pub(crate) use copies::CheckpointKind;
 use copies::Copies;
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, NodeId, Position, Time};
@@ -48,8 +50,12 @@ pub(crate) enum Saving {
 pub(crate) struct Snapshots {
     /// The newest durable snapshot or checkpoint.
     newest: Option<SnapshotMeta>,
-    /// Set if the state machine syncs its own disk.
+    /// Set if checkpoints replace the snapshots.
     copies: Option<Box<Copies>>,
+    /// The version from which the state machine writes checkpoint files, until it is agreed.
+    checkpoint_files_since: Option<u32>,
+    /// Whether the state machine wants a further checkpoint file, even without further entries.
+    is_wanted_by_machine: bool,
     /// The last entry of the snapshot that the log was opened with, or durably replaced by.
     restored: Option<Position>,
     saving: Option<Saving>,
@@ -79,7 +85,7 @@ pub(crate) struct Snapshots {
     taken_while_low: u32,
     bytes_since: u64,
     entries_since: u64,
-    /// The size of a snapshot, if the state machine reports it.
+    /// The size of a snapshot or a checkpoint file, if the state machine reports it.
     state_bytes: u64,
 }
 
@@ -89,6 +95,8 @@ impl Snapshots {
             restored: newest.as_ref().map(|meta| meta.last),
             newest,
             copies: None,
+            checkpoint_files_since: None,
+            is_wanted_by_machine: false,
             saving: None,
             to_load: None,
             loading: None,
@@ -109,32 +117,47 @@ impl Snapshots {
         }
     }
 
-    /// From now on, checkpoints replace snapshots. The state machine has the entries up to `applied`.
-    pub(crate) fn use_checkpoints(&mut self, applied: Index) {
+    /// From now on, syncs replace snapshots. The state machine has the entries up to `applied`.
+    pub(crate) fn use_syncs(&mut self, applied: Index) {
         let newest = self.newest.as_ref().map_or(Position::ZERO, |newest| newest.last);
         self.entries_since = applied.0.saturating_sub(newest.index.0);
-        self.copies.insert(Box::default()).depend_on(newest);
+        self.copies.insert(Box::new(Copies::new(CheckpointKind::Sync))).depend_on_file();
     }
 
-    pub(crate) fn uses_checkpoints(&self) -> bool {
-        self.copies.is_some()
+    /// Checkpoint files replace snapshots once the members have agreed on `version` of the state machine.
+    pub(crate) fn use_checkpoint_files_since(&mut self, version: u32) {
+        self.checkpoint_files_since = Some(version);
     }
 
-    /// The log refers to a file that this member has received.
-    pub(crate) fn depend_on_file(&mut self, last: Position) {
-        self.copies.iter_mut().for_each(|copies| copies.depend_on(last));
+    /// The members have agreed on this version of the state machine.
+    pub(crate) fn use_version(&mut self, agreed: u32) {
+        if self.checkpoint_files_since.take_if(|since| *since <= agreed).is_some() {
+            self.copies = Some(Box::new(Copies::new(CheckpointKind::File)));
+            if self.newest.is_some() || self.is_saving() {
+                self.depend_on_file();
+            }
+        }
     }
 
-    /// The log durably refers to the snapshot or the checkpoint at `last`.
-    pub(crate) fn logged(&mut self, last: Position) {
-        self.copies.iter_mut().for_each(|copies| copies.logged(last));
+    /// `None`: the member takes whole snapshots.
+    pub(crate) fn checkpoint_kind(&self) -> Option<CheckpointKind> {
+        self.copies.as_ref().map(|copies| copies.kind)
     }
 
-    /// With checkpoints: the position before which files can be removed now. A job in progress may be about to
-    /// complete a file with an old position.
-    pub(crate) fn take_removal(&mut self, now: Time) -> Option<Position> {
-        let is_busy = self.is_saving() || self.writing.is_some() || self.must_load();
-        self.copies.as_mut().filter(|_| !is_busy)?.take_removal(now, !self.sending.is_empty())
+    /// Whether a copy needs no disk, and the state is there for it.
+    pub(crate) fn can_stream(&self) -> bool {
+        self.checkpoint_kind() == Some(CheckpointKind::File) && !self.must_load()
+    }
+
+    /// The log may refer to a whole snapshot.
+    pub(crate) fn depend_on_file(&mut self) {
+        self.copies.iter_mut().for_each(|copies| copies.depend_on_file());
+    }
+
+    /// Returns whether to remove the copy now.
+    pub(crate) fn take_removal(&mut self, now: Time) -> bool {
+        let is_sending = self.is_sending();
+        self.copies.as_mut().is_some_and(|copies| copies.take_removal(now, is_sending))
     }
 
     pub(crate) fn newest(&self) -> Option<&SnapshotMeta> {
@@ -170,7 +193,7 @@ impl Snapshots {
     /// This snapshot has durably replaced the log, and must be loaded.
     pub(crate) fn restore(&mut self, meta: SnapshotMeta) {
         self.restored = Some(meta.last);
-        self.depend_on_file(meta.last);
+        self.depend_on_file();
         self.request_load(meta);
     }
 
@@ -208,8 +231,9 @@ impl Snapshots {
     }
 
     pub(crate) fn set_state_bytes(&mut self, bytes: u64) {
-        // A checkpoint does not write the whole state.
-        self.state_bytes = if self.uses_checkpoints() { 0 } else { bytes };
+        // A sync does not write the whole state.
+        let syncs = self.checkpoint_kind() == Some(CheckpointKind::Sync);
+        self.state_bytes = if syncs { 0 } else { bytes };
     }
 
     /// The log reports whether the disk is nearly full.
@@ -222,6 +246,12 @@ impl Snapshots {
     /// The log needs a snapshot, to shrink before the disk is full. Returns whether this is new.
     pub(crate) fn request_by_log(&mut self) -> bool {
         !std::mem::replace(&mut self.is_wanted_by_log, true)
+    }
+
+    /// The newest checkpoint file refers to much data that the state machine does not need any more.
+    pub(crate) fn request_by_machine(&mut self) {
+        self.is_wanted_by_machine =
+            self.checkpoint_kind() == Some(CheckpointKind::File) && !self.is_saving();
     }
 
     /// The application wants a snapshot that covers `least`, which is applied.
@@ -250,7 +280,9 @@ impl Snapshots {
         // the transfer, or make it start again.
         let intervals = if self.sending.is_empty() { 1 } else { POSTPONED_MAX };
         let enough = self.are_intervals_over(options, intervals, 1) && self.is_in_proportion(1);
-        !self.is_saving() && !self.is_paused() && (enough || self.is_needed(low_space))
+        let is_useful = enough || self.is_wanted_by_machine || self.is_needed(low_space);
+        let is_stream_wanted = self.wanted && self.can_stream();
+        !self.is_saving() && (!self.is_paused() && is_useful || is_stream_wanted)
     }
 
     /// Whether a snapshot that is due can wait for this member's turn.
@@ -303,15 +335,17 @@ impl Snapshots {
     pub(crate) fn begin_saving(&mut self) -> Saving {
         let needs_file = self.wanted || self.demanded_file.is_some();
         let kind = match () {
-            () if !self.uses_checkpoints() => Saving::Snapshot,
+            () if self.copies.is_none() => Saving::Snapshot,
             // A member that stops must not wait for a copy.
             () if needs_file && !self.is_demanded() => Saving::Copy,
             () if self.needs_early_checkpoint() => Saving::EarlyCheckpoint,
             () => Saving::Checkpoint,
         };
         self.saving = Some(kind);
-        if kind != Saving::Copy {
-            (self.bytes_since, self.entries_since) = (0, 0);
+        if kind == Saving::Copy {
+            self.copies.iter_mut().for_each(|copies| copies.copy_begun());
+        } else {
+            (self.bytes_since, self.entries_since, self.is_wanted_by_machine) = (0, 0, false);
             self.copies.iter_mut().for_each(|copies| copies.checkpoint_begun());
         }
         kind
@@ -329,9 +363,13 @@ impl Snapshots {
     pub(crate) fn file_saved(&mut self, now: Time, last: Position) {
         self.wanted = false;
         self.demanded_file.take_if(|least| *least <= last.index);
-        if let Some(copies) = &mut self.copies {
+        if let Some(copies) = self.copies.as_mut().filter(|_| self.saving == Some(Saving::Copy)) {
             copies.copy_saved(now, last);
-            (self.saving, self.failures) = (None, 0);
+            self.saving = None;
+            // A stream does not show that the disk works again.
+            if copies.kind == CheckpointKind::Sync {
+                self.failures = 0;
+            }
         }
     }
 

@@ -1,13 +1,14 @@
 //! Executes snapshot jobs, on the snapshot thread and in the simulator. A file contains the
 //! sidecar (its length, then its bytes), followed by the data of the state machine.
 
+use super::streamed_copy::StreamedCopy;
 use crate::comparison::{ComparisonDone, ComparisonJob};
 use crate::port::{SnapshotChunk, SnapshotDone};
 use bytes::Bytes;
 use driftless_log::{
     Disk, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotStore, SnapshotWriter,
 };
-use driftless_machine::{Snapshot, StateMachine, SyncJob};
+use driftless_machine::{Checkpoint, Forkable, Release, Snapshot, StateMachine, SyncJob};
 use driftless_raft::{GroupId, NodeId, Position};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -29,6 +30,10 @@ pub struct SnapshotPort<D: Disk + Clone> {
     group: GroupId,
     sending: BTreeMap<NodeId, OpenTransfer<D::File>>,
     writing: Option<(u64, SnapshotWriter<D>)>,
+    /// If there is one, new transfers read it.
+    streamed: Option<StreamedCopy>,
+    /// The checkpoint files that a restart may load. The state machine keeps their data until they are released.
+    checkpoints: Vec<(Position, Release)>,
 }
 
 /// A snapshot that is being sent to a peer. Its file may have been removed meanwhile.
@@ -41,7 +46,14 @@ struct OpenTransfer<F> {
 impl<D: Disk + Clone> SnapshotPort<D> {
     /// Uses the files of `group` in `store`.
     pub fn new(store: SnapshotStore<D>, group: GroupId) -> Self {
-        Self { store, group, sending: BTreeMap::new(), writing: None }
+        Self {
+            store,
+            group,
+            sending: BTreeMap::new(),
+            writing: None,
+            streamed: None,
+            checkpoints: Vec::new(),
+        }
     }
 
     /// Saves the state of a frozen state machine.
@@ -52,16 +64,77 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         maker: u64,
         frozen: &mut dyn Snapshot,
     ) -> SnapshotDone {
+        self.make_room();
+        let writer = self.store.begin(self.group, meta, maker);
+        SnapshotDone::Saved { result: write_file(writer, meta, sidecar, frozen) }
+    }
+
+    /// Like [`Self::save`], but the file is only for followers and exports.
+    pub fn save_copy(
+        &mut self,
+        meta: &SnapshotMeta,
+        sidecar: &[u8],
+        maker: u64,
+        frozen: &mut dyn Snapshot,
+    ) -> SnapshotDone {
+        self.make_room();
+        let writer = self.store.begin_copy(self.group, meta, maker);
+        SnapshotDone::Saved { result: write_file(writer, meta, sidecar, frozen) }
+    }
+
+    /// Like [`Self::save_copy`], but without a file, and only for followers.
+    pub fn stream_copy(
+        &mut self,
+        meta: SnapshotMeta,
+        sidecar: &[u8],
+        maker: u64,
+        frozen: Box<dyn Forkable>,
+    ) -> SnapshotDone {
+        let start = [&(sidecar.len() as u64).to_le_bytes(), sidecar].concat().into();
+        self.streamed = Some(StreamedCopy::new(meta.clone(), maker, start, frozen));
+        SnapshotDone::Saved { result: Ok(meta) }
+    }
+
+    /// Saves a checkpoint file. It replaces an earlier file at the same position.
+    pub fn save_checkpoint(
+        &mut self,
+        meta: &SnapshotMeta,
+        sidecar: &[u8],
+        Checkpoint { mut content, copy_bytes, release }: Checkpoint,
+    ) -> SnapshotDone {
+        self.make_room();
+        let writer = self.store.begin_checkpoint(self.group, meta, copy_bytes);
+        let result = write_file(writer, meta, sidecar, content.as_mut());
+
+        if result.is_ok() {
+            self.release_checkpoints(|last| last == meta.last);
+        }
+        // After a failure, the file may have its name nevertheless. The log may have named that position already.
+        if result.is_ok() || !self.is_surely_missing(meta.last) {
+            self.checkpoints.push((meta.last, release));
+        } else {
+            release();
+        }
+        SnapshotDone::Synced { result }
+    }
+
+    fn is_surely_missing(&self, last: Position) -> bool {
+        self.store.list(self.group).is_ok_and(|there| !there.contains(&last))
+    }
+
+    fn release_checkpoints(&mut self, is_unused: impl Fn(Position) -> bool) {
+        for (_, release) in self.checkpoints.extract_if(.., |(last, _)| is_unused(*last)) {
+            release();
+        }
+    }
+
+    /// Closes the files that a new snapshot replaces.
+    fn make_room(&mut self) {
         // A new file replaces one that was partly received.
         self.writing = None;
         // If no chunk was read since the last snapshot, the transfer has ended. Its file would
         // occupy the disk as long as it is open, even if it was removed.
         self.sending.retain(|_, sending| std::mem::take(&mut sending.is_active));
-        let writer = self.store.begin(self.group, meta, maker);
-        let result = writer.map_err(Into::into).and_then(|it| write_snapshot(it, sidecar, frozen));
-        SnapshotDone::Saved {
-            result: result.map(|()| meta.clone()).map_err(|error| error.to_string()),
-        }
     }
 
     /// Makes the batches of a state machine durable, up to `meta.last`.
@@ -94,12 +167,12 @@ impl<D: Disk + Clone> SnapshotPort<D> {
     }
 
     /// Loads the snapshot at `meta.last` into the state machine.
-    pub fn load<M: StateMachine>(&self, meta: &SnapshotMeta, machine: &mut M) -> SnapshotDone {
+    pub fn load<M: StateMachine>(&mut self, meta: &SnapshotMeta, machine: &mut M) -> SnapshotDone {
         SnapshotDone::Loaded { result: self.try_load(meta, machine) }
     }
 
     fn try_load(
-        &self,
+        &mut self,
         meta: &SnapshotMeta,
         machine: &mut impl StateMachine,
     ) -> Result<Option<Bytes>, String> {
@@ -111,14 +184,19 @@ impl<D: Disk + Clone> SnapshotPort<D> {
             reader.verify().map_err(|error| error.to_string())?;
         }
         let sidecar = read_sidecar(&mut reader).map_err(|error| error.to_string())?;
-        machine.restore_file(Box::new(reader)).map_err(|error| error.to_string())?;
+        if reader.is_checkpoint() {
+            let files = machine.checkpoint_files().ok_or("it refers to the files of a server")?;
+            let release = files.load(&mut reader).map_err(|error| error.to_string())?;
+            self.checkpoints.push((meta.last, release));
+        } else {
+            machine.restore(&mut reader).map_err(|error| error.to_string())?;
+        }
         Ok(Some(sidecar))
     }
 
     /// Opens and verifies the newest snapshot. Returns its sidecar, and the file at the data of the state machine.
     pub fn open_newest(&self) -> Result<(Bytes, SnapshotReader<D::File>), SnapshotError> {
-        let newest = self.store.list(self.group)?.pop().ok_or(SnapshotError::NotFound)?;
-        let mut reader = self.store.read(self.group, newest)?;
+        let mut reader = self.store.read_to_send(self.group, None)?;
         reader.verify()?;
         Ok((read_sidecar(&mut reader)?, reader))
     }
@@ -148,13 +226,18 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         bytes_max: usize,
     ) -> Result<SnapshotChunk, String> {
         let open = self.sending.get(&to).map(|sending| sending.reader.meta().last);
-        if offset == 0 || open != Some(snapshot) {
-            let there = self.store.list(self.group).map_err(|error| error.to_string())?;
-            let newest = *there.last().ok_or("there is no snapshot")?;
-            let begins = offset == 0 || !there.contains(&snapshot);
-            let which = if begins { newest } else { snapshot };
-            offset = if begins { 0 } else { offset };
-            let reader = self.store.read(self.group, which).map_err(|error| error.to_string())?;
+        let continues = offset > 0 && open == Some(snapshot);
+        if let Some(copy) = self.streamed.as_mut().filter(|_| !continues) {
+            self.sending.remove(&to);
+            let offset = if copy.meta.last == snapshot { offset } else { 0 };
+            return copy.read_chunk(to, offset, bytes_max).map_err(|error| error.to_string());
+        }
+
+        if !continues {
+            let resumed = (offset > 0).then_some(snapshot);
+            let reader = self.store.read_to_send(self.group, resumed);
+            let reader = reader.map_err(|error| error.to_string())?;
+            offset = if reader.meta().last == snapshot { offset } else { 0 };
             self.sending.insert(to, OpenTransfer { reader, is_active: true });
         }
         let OpenTransfer { reader, is_active } =
@@ -162,7 +245,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         *is_active = true;
         let bytes = reader.read_chunk_at(offset, bytes_max).map_err(|error| error.to_string())?;
         let done = offset + bytes.len() as u64 >= reader.len();
-        let (meta, maker) = (reader.meta().clone(), reader.maker());
+        let (meta, maker) = (reader.meta().clone(), reader.maker().expect("it is no checkpoint"));
         Ok(SnapshotChunk { meta, maker, offset, bytes: bytes.into(), done })
     }
 
@@ -223,8 +306,25 @@ impl<D: Disk + Clone> SnapshotPort<D> {
 
     /// Removes the snapshots before `keep`. If this fails, the next call tries again.
     pub fn remove_older(&mut self, keep: Position) -> io::Result<()> {
+        self.release_checkpoints(|last| last < keep);
         self.store.remove_older(self.group, keep)
     }
+
+    /// Removes the copy. If this fails, the next copy or the next start removes it.
+    pub fn remove_copy(&mut self) -> io::Result<()> {
+        self.streamed = None;
+        self.store.remove_copies(self.group)
+    }
+}
+
+fn write_file<D: Disk>(
+    writer: Result<SnapshotWriter<D>, SnapshotError>,
+    meta: &SnapshotMeta,
+    sidecar: &[u8],
+    frozen: &mut dyn Snapshot,
+) -> Result<SnapshotMeta, String> {
+    let result = writer.map_err(Into::into).and_then(|it| write_snapshot(it, sidecar, frozen));
+    result.map(|()| meta.clone()).map_err(|error| error.to_string())
 }
 
 fn write_snapshot<D: Disk>(

@@ -4,8 +4,9 @@
 use crate::local_backend::LocalBackend;
 use crate::support::{Server, put_command, range_request, start_on, text, watch_request};
 use driftless_api::{WatchCreateRequest, WatchResponse};
-use driftless_kv::{Store, StoredValues, ValueStorage};
+use driftless_kv::{Store, ValueStorage};
 use driftless_server::{Backend as _, ConnectionLimits, Limits};
+use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread::{self, ThreadId};
@@ -17,37 +18,58 @@ struct Disk {
     is_paused: Mutex<bool>,
     resumed: Condvar,
     reading: Notify,
+    content: Mutex<Vec<u8>>,
 }
 
-struct Storage(Arc<Disk>);
-struct Stored(Arc<Disk>, Vec<u8>);
+impl ValueStorage for Disk {
+    fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        assert_ne!(thread::current().id(), self.client_thread);
+        self.reading.notify_one();
+        drop(self.resumed.wait_while(self.is_paused.lock().unwrap(), |is_paused| *is_paused));
+        buffer.copy_from_slice(&self.content.lock().unwrap()[offset as usize..][..buffer.len()]);
+        Ok(())
+    }
 
-impl ValueStorage for Storage {
-    fn write(&self, values: &[u8]) -> Option<Arc<dyn StoredValues>> {
-        Some(Arc::new(Stored(Arc::clone(&self.0), values.to_vec())))
+    fn read_cached_at(&self, _: &mut [u8], _: u64) -> io::Result<()> {
+        Err(io::ErrorKind::WouldBlock.into())
+    }
+
+    fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        self.content.lock().unwrap()[offset as usize..][..bytes.len()].copy_from_slice(bytes);
+        Ok(())
+    }
+
+    fn name(&self) -> String {
+        "values".into()
+    }
+
+    fn length(&self) -> io::Result<u64> {
+        Ok(0)
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        Ok(())
+    }
+
+    fn discard(&self, _: Range<u64>) {}
+
+    fn truncate(&self, _: u64) {}
+
+    fn may_grow_beside_snapshots(&self, _: u64) -> bool {
+        true
     }
 
     fn request_transfer(&self) {}
 
-    fn request_load(&self) {}
-
-    fn snapshot_lost(&self, _: std::io::Error) -> ! {
-        unreachable!("there is no snapshot")
-    }
-}
-
-impl StoredValues for Stored {
-    fn read(&self, range: Range<usize>) -> Vec<u8> {
-        let Self(disk, values) = self;
-        assert_ne!(thread::current().id(), disk.client_thread);
-        disk.reading.notify_one();
-        drop(disk.resumed.wait_while(disk.is_paused.lock().unwrap(), |is_paused| *is_paused));
-        values[range].to_vec()
+    fn value_lost(&self, error: io::Error) -> ! {
+        panic!("{error}")
     }
 
-    fn read_if_cached(&self, _: Range<usize>) -> Option<Vec<u8>> {
-        None
+    fn is_suspect(&self) -> bool {
+        false
     }
+
+    fn clear_suspicion(&self) {}
 }
 
 /// A server whose key `k` had the value `first` at revision 2, and has the value `second`. Both are evicted.
@@ -63,10 +85,11 @@ impl Paused {
             is_paused: Mutex::new(true),
             resumed: Condvar::new(),
             reading: Notify::new(),
+            content: Mutex::new(vec![0; 1 << 16]),
         });
         // Each record gets a segment of its own.
         let store = Store::with_segment_bytes(96);
-        store.evict_values_to(Arc::new(Storage(Arc::clone(&disk))), 0);
+        store.keep_values_in(Arc::<Disk>::clone(&disk), 0);
         let backend = LocalBackend::with_store(store);
         backend.apply_now(&[put_command("k", "first"), put_command("k", "second")]);
         while backend.reader().transfer_values() {}

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use driftless_node::machine::{
-    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, SnapshotFile, StateMachine,
+    Batch, CheckpointFiles, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine,
     SyncJob, Tick,
 };
 use std::any::Any;
@@ -152,8 +152,8 @@ macro_rules! forward_to_inner {
             self.inner.restore(snapshot)
         }
 
-        fn restore_file(&mut self, file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
-            self.inner.restore_file(file)
+        fn checkpoint_files(&mut self) -> Option<&mut dyn CheckpointFiles> {
+            self.inner.checkpoint_files()
         }
 
         fn frees_space(_: &Bytes) -> bool {

@@ -8,6 +8,7 @@ use crate::property::{Breach, Check, Property};
 use crate::random::Random;
 use crate::workload::{Ask, HistoryOf, Request, Workload};
 use bytes::Bytes;
+use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 
@@ -25,6 +26,7 @@ pub(crate) type AnyHistory = History<InputId, OutputId>;
 /// A workload of any type. [`Workload`] describes the methods of the same names.
 pub(crate) trait AnyWorkload {
     fn machine(&mut self, member: NodeId) -> AnyMachine;
+    fn use_disk(&mut self, machine: &mut AnyMachine, disk: &MemoryDisk);
     fn process_ends(&mut self, member: NodeId, loses_power: bool);
     fn disk_lost(&mut self, member: NodeId);
     fn next(&mut self, random: &mut Random) -> Request<InputId>;
@@ -86,6 +88,10 @@ impl<M: StateMachine, W: Workload<M>> Numbered<M, W> {
 impl<M: StateMachine, W: Workload<M>> AnyWorkload for Numbered<M, W> {
     fn machine(&mut self, member: NodeId) -> AnyMachine {
         AnyMachine::new(self.workload.machine(member))
+    }
+
+    fn use_disk(&mut self, machine: &mut AnyMachine, disk: &MemoryDisk) {
+        self.workload.use_disk(machine.downcast(), disk);
     }
 
     fn process_ends(&mut self, member: NodeId, loses_power: bool) {

@@ -8,12 +8,15 @@ mod leases;
 
 pub use leases::LeaseEvents;
 
+use crate::value_file;
+use crate::{StoreRun, SyncFault};
 use bytes::Bytes;
 use driftless_kv::{
     Command, CompactionRequest, Compare, CompareResult, CompareTarget, DeleteRangeRequest,
     KeyValue, PutRequest, RangeRequest, Reader, Reply, RequestOp, Response, ResponseOp, Store,
     TxnRequest,
 };
+use driftless_node::log::memory::MemoryDisk;
 use driftless_node::raft::NodeId;
 use driftless_sim::history::{History, Outcome};
 use driftless_sim::linearizable::Model;
@@ -177,18 +180,17 @@ pub(crate) struct KvWorkload {
     last_value: u64,
     last_revision: i64,
     leases: Leases,
+    /// Decides about the value file, if the stores have one.
+    of_value_file: Option<Random>,
+    sync_fault: Option<SyncFault>,
 }
 
 impl KvWorkload {
     /// The clients for the simulation of `scenario`.
-    pub(crate) fn new(
-        scenario: &Scenario,
-        lease_events: Arc<LeaseEvents>,
-        ignores_drift: bool,
-    ) -> Self {
+    pub(crate) fn new(scenario: &Scenario, run: &StoreRun<'_>) -> Self {
         let mut leases = Leases::new(scenario);
-        leases.events = lease_events;
-        if ignores_drift {
+        leases.events = Arc::clone(&run.lease_events);
+        if run.ignores_drift {
             leases.options.drift_ppm = 0;
         }
         let mut random = Random::new(scenario.seed ^ 0x6b76);
@@ -198,6 +200,8 @@ impl KvWorkload {
             last_value: 0,
             last_revision: 1,
             leases,
+            of_value_file: run.has_value_file.then(|| Random::new(random.draw())),
+            sync_fault: run.sync_fault,
         }
     }
 
@@ -318,6 +322,12 @@ impl Workload<Store> for KvWorkload {
         Store::with_segment_bytes(4 << 10)
     }
 
+    fn use_disk(&mut self, store: &mut Store, disk: &MemoryDisk) {
+        if let Some(random) = &mut self.of_value_file {
+            value_file::attach(store, disk, self.sync_fault, random);
+        }
+    }
+
     fn next(&mut self, random: &mut Random) -> Request<Access> {
         let input = Access { key: random.below(self.keys), verb: self.verb(random) };
         let ask = match self.command(&input, random) {
@@ -352,6 +362,9 @@ impl Workload<Store> for KvWorkload {
     }
 
     fn run_application(&mut self, host: Host<'_, Reader>) -> Result<Vec<(u64, Ask)>, String> {
+        if let Some(random) = &mut self.of_value_file {
+            value_file::maintain(host.reader, random);
+        }
         self.leases.run(host)
     }
 

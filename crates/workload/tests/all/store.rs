@@ -6,7 +6,7 @@ use driftless_kv::{Command, MemberAttributes, Store};
 use driftless_node::machine::{AppliedPosition, Batch, StateMachine as _};
 use driftless_sim::scenario::Sabotage;
 use driftless_sim::{Campaign, Scenario, Situation};
-use driftless_workload::{StoreRun, run_campaign, run_store};
+use driftless_workload::{StoreRun, SyncFault, run_campaign, run_store};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -79,6 +79,29 @@ fn lost_writes_and_stale_reads_are_detected() {
             run_store(scenario, StoreRun::default()).failure
         });
         assert!(failed.is_some(), "{sabotage:?} was not found");
+    }
+}
+
+#[test]
+fn checkpoints_survive_the_faults_of_their_disks() {
+    for seed in 0..12 {
+        let run = StoreRun { has_value_file: true, ..StoreRun::default() };
+        assert_eq!(run_store(Scenario::draw(seed), run).failure, None, "seed {seed}");
+    }
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn faults_in_the_syncs_of_the_value_file_are_detected() {
+    for fault in [SyncFault::Skipped, SyncFault::Late, SyncFault::NameNotSynced] {
+        let found = (0..400).find_map(|seed| {
+            let run =
+                StoreRun { has_value_file: true, sync_fault: Some(fault), ..StoreRun::default() };
+            Some((seed, run_store(Scenario::draw(seed), run).failure?))
+        });
+        let (seed, failure) = found.unwrap_or_else(|| panic!("{fault:?} was not found"));
+        println!("{fault:?}: seed {seed}");
+        assert!(format!("{failure:?}").contains("values at byte"), "{fault:?}: {failure:?}");
     }
 }
 

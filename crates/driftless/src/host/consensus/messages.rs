@@ -61,6 +61,8 @@ impl HostConsensus {
                     member.front.file_demands.add(applied.index, reply);
                     MemberEvent::NewFile
                 }
+                // A host has only snapshots.
+                ApplicationMessage::RenewCheckpoint => MemberEvent::Snapshot,
                 ApplicationMessage::OpenSnapshot(reply) => open_snapshot_event(reply),
                 ApplicationMessage::Handler(handler, runtime) => {
                     member.front.register_handler(handler, runtime);

@@ -1,11 +1,13 @@
-//! Moves the values of segments between memory and the storage.
+//! Moves the values of segments between memory and the value file.
 //!
 //! A transfer is selected under the read lock, executed without a lock, and completed under the
 //! write lock. It has no effect if its segment has changed meanwhile.
 
 use super::Arena;
 use crate::store::value::Values;
-use crate::value_storage::{StoredValues, ValueStorage};
+use crate::value_file::{Extent, ValueFile};
+use crate::value_storage::StoredValues;
+use std::io;
 use std::sync::Arc;
 
 /// No values are read back while this many segments wait for their evacuation.
@@ -15,32 +17,36 @@ const SPARE_MAX: usize = 4;
 
 /// The values of a segment that must move.
 pub(crate) enum Transfer {
-    Evict {
-        segment: u32,
-        values: Arc<Vec<u8>>,
-    },
-    /// Before an evacuation, or from a snapshot. `length` is `None` if no value is needed any more.
-    ReadBack {
-        segment: u32,
-        stored: Arc<dyn StoredValues>,
-        length: Option<usize>,
-    },
+    /// `needed` is `None` if the file has them already. Without `evicts`, they also stay in memory.
+    Store { segment: u32, values: Arc<Vec<u8>>, needed: Option<Box<[bool]>>, evicts: bool },
+    /// Before an evacuation. `length` is `None` if no value is needed any more.
+    ReadBack { segment: u32, stored: Arc<dyn StoredValues>, length: Option<usize> },
+}
+
+/// The result of a transfer.
+pub(crate) enum Moved {
+    Nothing,
+    Written(Arc<Extent>),
+    Read(Vec<u8>),
+    /// The application has the values in another place than the file.
+    Elsewhere(Arc<dyn StoredValues>),
 }
 
 impl Transfer {
-    /// The stored values that it reads.
-    pub(crate) fn source(&self) -> Option<Arc<dyn StoredValues>> {
-        let Self::ReadBack { stored, .. } = self else { return None };
-        Some(Arc::clone(stored))
+    pub(crate) fn writes(&self) -> bool {
+        matches!(self, Self::Store { needed: Some(_), .. })
     }
 
-    /// Returns the values in their new place. `None` if the storage has no space.
-    pub(crate) fn execute(&self, storage: &dyn ValueStorage) -> Option<Values> {
-        Some(match self {
-            Self::Evict { values, .. } => Values::Evicted(storage.write(values)?),
-            Self::ReadBack { stored, length: None, .. } => Values::Evicted(Arc::clone(stored)),
+    pub(crate) fn execute(&self, file: &Arc<ValueFile>) -> io::Result<Moved> {
+        Ok(match self {
+            Self::Store { values, needed: Some(needed), .. } => {
+                Moved::Written(file.write(values, needed.clone())?)
+            }
             Self::ReadBack { stored, length: Some(length), .. } => {
-                Values::Closed(Arc::new(stored.read(0..*length)))
+                Moved::Read(stored.read_all(*length))
+            }
+            Self::Store { needed: None, .. } | Self::ReadBack { length: None, .. } => {
+                Moved::Nothing
             }
         })
     }
@@ -49,7 +55,12 @@ impl Transfer {
 impl Arena {
     /// The size of the values in memory.
     pub(crate) fn resident_bytes(&self) -> usize {
-        self.resident
+        self.sums.resident
+    }
+
+    /// The size of the pages in the value file that are needed.
+    pub(crate) fn stored_bytes(&self) -> usize {
+        self.sums.stored
     }
 
     /// Whether a segment waits for its evacuation.
@@ -57,47 +68,51 @@ impl Arena {
         !self.sparse.is_empty() || !self.sparse_evicted.is_empty()
     }
 
-    /// The next transfer, if one is needed. Evacuations come first, because they release space.
+    pub(crate) fn needs_transfer(&self, resident_bytes_max: usize) -> bool {
+        self.next_to_transfer(resident_bytes_max).is_some()
+    }
+
+    /// The next transfer, if one is needed.
     pub(crate) fn next_transfer(&self, resident_bytes_max: usize) -> Option<Transfer> {
-        let number = match self.sparse_evicted.front() {
-            Some(number) if self.sparse.len() < SPARSE_MAX => *number,
-            _ if self.resident > resident_bytes_max => *self.evictable.first_key_value()?.1,
-            _ => return None,
-        };
-        Some(self.transfer(number))
+        self.next_to_transfer(resident_bytes_max).map(|number| self.transfer(number, true))
+    }
+
+    /// Evacuations come first, because they release space.
+    fn next_to_transfer(&self, resident_bytes_max: usize) -> Option<u32> {
+        match self.sparse_evicted.front() {
+            Some(number) if self.sparse.len() < SPARSE_MAX => Some(*number),
+            _ if self.sums.resident > resident_bytes_max => {
+                Some(*self.evictable.first_key_value()?.1)
+            }
+            _ => None,
+        }
     }
 
     /// The eviction of the newest values, if too many are in memory.
     pub(crate) fn evict_newest(&self, resident_bytes_max: usize) -> Option<Transfer> {
         let (_, number) = self.evictable.last_key_value()?;
-        (self.resident > resident_bytes_max).then(|| self.transfer(*number))
+        (self.sums.resident > resident_bytes_max).then(|| self.transfer(*number, true))
     }
 
-    /// Sets the source for the omitted values of a closed segment.
-    pub(crate) fn defer(&mut self, number: u32, stored: Arc<dyn StoredValues>) {
-        let segment = self.segment_mut(number);
-        if segment.value_bytes > 0 {
-            segment.values = Values::Evicted(stored);
-            let serial = segment.serial;
-            self.evictable.remove(&serial);
-            self.deferred.insert(serial, number);
-        }
+    /// The write that a closed segment needs before a checkpoint can refer to it.
+    pub(crate) fn missing_write(&self, number: u32) -> Option<Transfer> {
+        let segment = self.segment(number);
+        (segment.value_bytes > 0 && segment.extent.is_none()).then(|| self.transfer(number, false))
     }
 
-    /// The transfer that loads the oldest deferred values.
-    pub(crate) fn next_deferred(&self) -> Option<Transfer> {
-        self.deferred.first_key_value().map(|(_, number)| self.transfer(*number))
-    }
-
-    fn transfer(&self, number: u32) -> Transfer {
+    fn transfer(&self, number: u32, evicts: bool) -> Transfer {
         let segment = self.segment(number);
         match &segment.values {
             Values::Closed(values) => {
-                Transfer::Evict { segment: number, values: Arc::clone(values) }
+                let needed = segment.extent.is_none().then(|| segment.needed_pages());
+                Transfer::Store { segment: number, values: Arc::clone(values), needed, evicts }
             }
             Values::Evicted(stored) => {
-                let is_needed = segment.live > 0 || !segment.evacuates;
-                let length = is_needed.then_some(segment.value_bytes);
+                assert!(
+                    segment.evacuates,
+                    "the values of a store with checkpoints are in its file"
+                );
+                let length = (segment.live > 0).then_some(segment.value_bytes);
                 Transfer::ReadBack { segment: number, stored: Arc::clone(stored), length }
             }
             Values::Open(_) => unreachable!("an open segment is neither evicted nor evacuated"),
@@ -105,39 +120,87 @@ impl Arena {
     }
 
     /// Completes a transfer with the result of [`Transfer::execute`].
-    pub(crate) fn complete_transfer(&mut self, transfer: Transfer, moved: Values) {
-        let (Transfer::Evict { segment: number, .. } | Transfer::ReadBack { segment: number, .. }) =
-            &transfer;
-        let Some(Some(segment)) = self.segments.get_mut(*number as usize) else { return };
-        match (&transfer, &segment.values) {
-            (Transfer::Evict { values, .. }, Values::Closed(current))
-                if Arc::ptr_eq(values, current) && !segment.evacuates =>
+    pub(crate) fn complete_transfer(&mut self, transfer: Transfer, moved: Moved) {
+        let (Transfer::Store { segment: number, .. } | Transfer::ReadBack { segment: number, .. }) =
+            transfer;
+        let Some(Some(segment)) = self.segments.get(number as usize) else { return };
+        match (transfer, &segment.values) {
+            (Transfer::Store { values, evicts, .. }, Values::Closed(current))
+                if Arc::ptr_eq(&values, current) =>
             {
-                self.evictable.remove(&segment.serial);
-                self.resident -= segment.value_bytes;
-            }
-            (Transfer::ReadBack { stored, length, .. }, Values::Evicted(current))
-                if Arc::ptr_eq(stored, current) && self.sparse_evicted.front() == Some(number) =>
-            {
-                self.sparse.extend(self.sparse_evicted.pop_front());
-                self.resident += length.unwrap_or(0);
+                self.complete_store(number, moved, evicts);
+                self.keep_for_reuse(values);
             }
             (Transfer::ReadBack { stored, .. }, Values::Evicted(current))
-                if Arc::ptr_eq(stored, current) && self.deferred.contains_key(&segment.serial) =>
+                if Arc::ptr_eq(&stored, current)
+                    && self.sparse_evicted.front() == Some(&number) =>
             {
-                self.evictable.extend(self.deferred.remove_entry(&segment.serial));
-                self.resident += segment.value_bytes;
+                self.sparse.extend(self.sparse_evicted.pop_front());
+                if let Moved::Read(values) = moved {
+                    self.change(number, |segment| {
+                        segment.values = Values::Closed(Arc::new(values))
+                    });
+                }
             }
-            _ => return,
+            _ => {}
         }
-        segment.values = moved;
-        if let Transfer::Evict { values, .. } = transfer
-            && values.capacity() == self.segment_bytes
+    }
+
+    fn complete_store(&mut self, number: u32, moved: Moved, evicts: bool) {
+        let segment = self.segment(number);
+        let (serial, evicts) = (segment.serial, evicts && !segment.evacuates);
+        if evicts {
+            self.evictable.remove(&serial);
+        }
+
+        self.change(number, |segment| {
+            // An eviction and a checkpoint may have written the same values.
+            let stored: Arc<dyn StoredValues> = match moved {
+                Moved::Written(extent) => {
+                    Arc::<Extent>::clone(segment.extent.get_or_insert(extent))
+                }
+                Moved::Elsewhere(stored) => stored,
+                Moved::Nothing | Moved::Read(_) => segment.extent.clone().expect("it was written"),
+            };
+            if evicts {
+                segment.values = Values::Evicted(stored);
+            }
+        });
+        self.note_unused_pages(number);
+    }
+
+    fn keep_for_reuse(&mut self, values: Arc<Vec<u8>>) {
+        if values.capacity() == self.segment_bytes
             && self.spare.len() < SPARE_MAX
             && let Some(mut buffer) = Arc::into_inner(values)
         {
             buffer.clear();
             self.spare.push(buffer);
         }
+    }
+
+    /// Selects a segment for [`Self::trim_next`] if its extent has pages that it does not need.
+    pub(super) fn note_unused_pages(&mut self, number: u32) {
+        let segment = self.segment(number);
+        if segment.extent.as_ref().is_some_and(|it| it.kept_pages() > segment.pages.used_pages()) {
+            self.untrimmed.insert(number);
+        }
+    }
+
+    pub(crate) fn has_untrimmed(&self) -> bool {
+        !self.untrimmed.is_empty()
+    }
+
+    /// Gives up the pages of one segment that have only obsolete values. Returns whether there was one.
+    pub(crate) fn trim_next(&mut self) -> bool {
+        let Some(number) = self.untrimmed.pop_first() else { return false };
+        let segment = self.segment_mut(number);
+        let extent = segment.extent.as_ref().expect("only a segment with an extent is trimmed");
+        let trimmed = extent.trim(segment.needed_pages());
+        if let Values::Evicted(stored) = &mut segment.values {
+            *stored = Arc::<Extent>::clone(&trimmed);
+        }
+        segment.extent = Some(trimmed);
+        true
     }
 }

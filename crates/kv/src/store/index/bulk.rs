@@ -29,7 +29,7 @@ struct Item {
 const SAME_KEY: u64 = u64::MAX;
 
 impl Unindexed {
-    /// Adds a record. The versions of a key must be added oldest first.
+    /// Adds a record. Those in settled segments come first. The others must be added oldest first.
     #[inline]
     pub(crate) fn push(&mut self, record: &Record<'_>, location: Location) {
         let entry = Entry::new(record.key, Versions::One(location), record.value.is_none());
@@ -44,7 +44,14 @@ impl Unindexed {
         let mut leaves = Vec::new();
         let (mut separator, mut leaf) = (Separator::new(&[]), Vec::with_capacity(LEAF_MAX));
         let (mut entries, mut latest_bytes) = (0, 0);
-        for versions in self.items.chunk_by(|_, next| next.digit == SAME_KEY) {
+        for versions in self.items.chunk_by_mut(|_, next| next.digit == SAME_KEY) {
+            let location = |item: &Item| versioned.newest(item.entry);
+            if versions.get(1).is_some_and(|second| versioned.arena.is_settled(location(second))) {
+                versions.sort_by_key(|item| {
+                    let record = versioned.arena.record(location(item));
+                    (record.main, record.sub)
+                });
+            }
             let entry = versions[1..].iter().fold(versions[0].entry, |entry, next| {
                 versioned.push(entry, versioned.newest(next.entry), next.entry.is_deleted())
             });

@@ -11,18 +11,21 @@ use crate::apply::sidecar;
 use crate::node::Node;
 use crate::node::start::FOREIGN_STATE;
 use crate::port::{Action, Report, SnapshotDone, SnapshotJob, StartError, StopReason};
-use crate::snapshots::Saving;
+use crate::snapshots::{CheckpointKind, Saving};
 use bytes::Bytes;
 use driftless_log::SnapshotMeta;
 use driftless_machine::StateMachine;
 use driftless_raft::{Index, Moment, Position, Time};
 
 impl Node {
-    /// Lets checkpoints replace the snapshots, if `machine` syncs its own disk. To be called before the first event.
+    /// Lets checkpoints replace the snapshots, if `machine` has its own disk. To be called before the first event.
     pub fn enable_checkpoints(
         &mut self,
         machine: &mut impl StateMachine,
     ) -> Result<(), StartError> {
+        if let Some(files) = machine.checkpoint_files() {
+            self.snapshots.use_checkpoint_files_since(files.since_version());
+        }
         if machine.sync_job().is_none() || self.is_witness() {
             return Ok(());
         }
@@ -30,7 +33,7 @@ impl Node {
             // That state has no other copy.
             return Err(FOREIGN_STATE);
         }
-        self.snapshots.use_checkpoints(self.applier.applied().index);
+        self.snapshots.use_syncs(self.applier.applied().index);
         Ok(())
     }
 
@@ -43,6 +46,15 @@ impl Node {
             self.advance_state_machine(actions);
         }
         least
+    }
+
+    /// Writes a further checkpoint file soon, so that the state machine can free the data of the newest one. It has no
+    /// effect on a member without such files.
+    pub fn renew_checkpoint(&mut self, actions: &mut Vec<Action>) {
+        if !self.lifecycle.has_stopped() && !self.is_witness() {
+            self.snapshots.request_by_machine();
+            self.advance_state_machine(actions);
+        }
     }
 
     /// Takes a snapshot as soon as possible, unless the newest one covers all applied entries.
@@ -64,11 +76,12 @@ impl Node {
     ) {
         match done {
             SnapshotDone::Saved { result } => {
+                let is_copy = self.snapshots.saving() == Some(Saving::Copy);
                 if let Ok(meta) = &result {
                     self.snapshots.file_saved(moment.now, meta.last);
                 }
                 // The log does not refer to a copy.
-                if result.is_err() || !self.snapshots.uses_checkpoints() {
+                if result.is_err() || !is_copy {
                     self.saved(moment, result, actions);
                 }
                 self.begin_waiting_transfers(moment, actions);
@@ -96,7 +109,7 @@ impl Node {
     fn continue_after_saving(&mut self, now: Time, actions: &mut Vec<Action>) {
         self.remove_unused_copies(now, actions);
         self.request_refused_chunk(actions);
-        if self.snapshots.is_awaited() || self.snapshots.uses_checkpoints() {
+        if self.snapshots.is_awaited() || self.snapshots.checkpoint_kind().is_some() {
             self.advance_state_machine(actions);
         }
     }
@@ -104,21 +117,14 @@ impl Node {
     /// The log durably refers to the snapshot or the checkpoint at `last`, so older snapshots can be removed. (There
     /// may already be a newer one that the log does not refer to yet.)
     pub(super) fn snapshot_logged(&mut self, now: Time, last: Position, actions: &mut Vec<Action>) {
-        if self.snapshots.uses_checkpoints() {
-            self.snapshots.logged(last);
-            self.remove_unused_copies(now, actions);
-        } else {
-            actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep: last }));
-        }
+        actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep: last }));
+        self.remove_unused_copies(now, actions);
     }
 
-    /// With checkpoints: removes the files that no restart and no follower needs.
+    /// With checkpoints: removes the copy if no follower needs it.
     pub(super) fn remove_unused_copies(&mut self, now: Time, actions: &mut Vec<Action>) {
-        // A repair may receive a file with the position of the last checkpoint.
-        if self.storage.repair.is_done()
-            && let Some(keep) = self.snapshots.take_removal(now)
-        {
-            actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep }));
+        if self.snapshots.take_removal(now) {
+            actions.push(Action::Snapshot(SnapshotJob::RemoveCopy));
             if !self.snapshots.is_sending() {
                 actions.push(Action::Snapshot(SnapshotJob::EndTransfers));
             }
@@ -182,7 +188,7 @@ impl Node {
             return;
         }
 
-        let missing = if self.snapshots.uses_checkpoints() {
+        let missing = if self.snapshots.checkpoint_kind() == Some(CheckpointKind::Sync) {
             "the state machine has lost data that it had synced"
         } else {
             "there is no such snapshot, or another program has kept the state in a database"

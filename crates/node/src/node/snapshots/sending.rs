@@ -40,9 +40,9 @@ impl Node {
 
     /// Whether this member can take a snapshot that covers `index`, without much cost for others.
     fn can_take_snapshot(&self, index: Index) -> bool {
+        let has_resources = !self.storage.space.is_low() && !self.snapshots.is_paused();
         !self.is_witness()
-            && !self.storage.space.is_low()
-            && !self.snapshots.is_paused()
+            && (has_resources || self.snapshots.can_stream())
             && !self.has_unproven_replay()
             && self.applier.applied().index >= index
     }

@@ -185,7 +185,11 @@ pub(super) fn snapshot_job(member: &mut TestMember, job: SnapshotJob) -> Option<
             disk.oldest_kept = keep;
             return None;
         }
-        SnapshotJob::Sync { .. } | SnapshotJob::EndTransfers => {
+        SnapshotJob::Copy { .. }
+        | SnapshotJob::Checkpoint { .. }
+        | SnapshotJob::Sync { .. }
+        | SnapshotJob::RemoveCopy
+        | SnapshotJob::EndTransfers => {
             unreachable!("it has no checkpoints")
         }
         SnapshotJob::Save { meta, sidecar, maker } => {

@@ -14,7 +14,7 @@ use crate::status::{Code, Status};
 use crate::version::{ETCD_CLUSTER_VERSION, ETCD_VERSION};
 use bytes::Bytes;
 use driftless_api as pb;
-use driftless_kv::{StateHash, release_ranges};
+use driftless_kv::{Reader, StateHash, release_ranges};
 use parking_lot::Mutex;
 use standby::STANDBY_NOTE;
 use std::collections::BTreeMap;
@@ -31,6 +31,10 @@ const RECLAIM_PAUSE: Duration = Duration::from_millis(2);
 /// Each step holds the lock of the store, so each write during the pause delays the next one, up to a limit.
 const RECLAIM_PAUSE_PER_WRITE: Duration = Duration::from_millis(2);
 const RECLAIM_WRITES_MAX: u64 = 25;
+
+/// How long a defragmentation waits for its checkpoint, and how often it looks. `etcdctl` waits five seconds.
+const CHECKPOINT_WAIT_MAX: Duration = Duration::from_secs(3);
+const CHECKPOINT_POLL: Duration = Duration::from_millis(50);
 
 /// How much of the writes since its beginning a slow range may keep from being compacted.
 const PINNED_BYTES_MAX: usize = 256 << 20;
@@ -127,6 +131,11 @@ impl<B: Backend> Maintenance<B> {
                     sleep(RECLAIM_PAUSE_PER_WRITE * writes as u32).await;
                 }
             }
+
+            let backend = self.member.backend();
+            if reader.value_file_size().needs_checkpoint(backend.status().low_space) {
+                backend.renew_checkpoint();
+            }
             sleep(RECLAIM_INTERVAL).await;
         }
     }
@@ -138,20 +147,32 @@ impl<B: Backend> Maintenance<B> {
         release_ranges(self.member.backend().reader(), bytes_max);
     }
 
-    /// Releases the memory of compacted revisions. The server does this in the background, but
-    /// after this call the memory of an earlier compaction is certainly free.
+    /// Releases the memory and the disk space of compacted revisions. The server does this in the background, but
+    /// after this call the memory of an earlier compaction is certainly free, and the value file keeps no spare pages.
     pub(crate) async fn defragment(&self, call: Call) -> Result<pb::DefragmentResponse, Status> {
-        let reader = self.member.backend().reader().clone();
+        let backend = self.member.backend();
+        let repeat = |step: fn(&Reader) -> bool| {
+            let (reader, until) = (backend.reader().clone(), call.deadline.into_std());
+            off_thread(move || {
+                while Instant::now() < until && step(&reader) {
+                    std::thread::yield_now();
+                }
+                reader.collect_free_pages();
+            })
+        };
         self.release_history();
-        let until = call.deadline.into_std();
-        off_thread(move || {
-            while Instant::now() < until
-                && (reader.sweep() || reader.transfer_values() || reader.is_evacuating())
-            {
-                std::thread::yield_now();
-            }
-        })
-        .await?;
+        repeat(|reader| reader.sweep() || reader.transfer_values() || reader.is_evacuating())
+            .await?;
+
+        // Further compactions may make other pages obsolete meanwhile.
+        let obsolete = || backend.reader().value_file_size().obsolete;
+        let (before, began) = (obsolete(), Instant::now());
+        while obsolete() > before / 2 && began.elapsed() < CHECKPOINT_WAIT_MAX {
+            backend.renew_checkpoint();
+            sleep(CHECKPOINT_POLL).await;
+        }
+
+        repeat(Reader::return_spare_pages).await?;
         Ok(pb::DefragmentResponse { header: None })
     }
 

@@ -89,6 +89,19 @@ impl Cluster<'_> {
                 let frozen = single.machine.snapshot();
                 SnapshotWork::Save { meta, sidecar, maker, frozen }
             }
+            SnapshotJob::Copy { meta, sidecar, maker } => match single.machine.checkpoint_files() {
+                Some(files) => {
+                    SnapshotWork::Stream { meta, sidecar, maker, frozen: files.freeze_copy() }
+                }
+                None => {
+                    SnapshotWork::Copy { meta, sidecar, maker, frozen: single.machine.snapshot() }
+                }
+            },
+            SnapshotJob::Checkpoint { meta, sidecar } => {
+                let files =
+                    single.machine.checkpoint_files().expect("the machine has offered them");
+                SnapshotWork::Checkpoint { meta, sidecar, checkpoint: files.freeze() }
+            }
             SnapshotJob::Sync { meta } => {
                 let job = single.machine.sync_job().expect("the machine has offered this job");
                 SnapshotWork::Sync { meta, job }
@@ -131,7 +144,14 @@ impl Cluster<'_> {
         let single = self.single(process);
         if !single.snapshot_busy && !single.snapshot_queue.is_empty() {
             single.snapshot_busy = true;
-            let saves = matches!(single.snapshot_queue.front(), Some(SnapshotWork::Save { .. }));
+            let saves = matches!(
+                single.snapshot_queue.front(),
+                Some(
+                    SnapshotWork::Save { .. }
+                        | SnapshotWork::Copy { .. }
+                        | SnapshotWork::Checkpoint { .. }
+                )
+            );
             let mut takes_us = self.file_job_us(process.member);
             if saves {
                 takes_us += self.slow_snapshot_us();

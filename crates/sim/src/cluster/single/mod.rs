@@ -11,7 +11,7 @@ use crate::engine::clock::WorldTime;
 use crate::erased::AnyMachine;
 use bytes::Bytes;
 use driftless_node::log::{Log, SnapshotMeta};
-use driftless_node::machine::{Snapshot, SyncJob};
+use driftless_node::machine::{Checkpoint, Forkable, Snapshot, SyncJob};
 use driftless_node::raft::{GroupId, Index};
 use driftless_node::{
     ApplyJob, ComparisonJob, LogDone, LogJob, Node, SnapshotDone, SnapshotJob, SnapshotPort,
@@ -46,6 +46,9 @@ pub(crate) struct SingleMember {
 /// A snapshot job. The machine's state is frozen when the job is queued.
 enum SnapshotWork {
     Save { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
+    Copy { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
+    Stream { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Forkable> },
+    Checkpoint { meta: SnapshotMeta, sidecar: Bytes, checkpoint: Checkpoint },
     Sync { meta: SnapshotMeta, job: SyncJob },
     Other(SnapshotJob),
 }
@@ -69,13 +72,25 @@ impl SingleMember {
             SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
                 return Some(self.snapshots.save(&meta, &sidecar, maker, frozen.as_mut()));
             }
+            SnapshotWork::Copy { meta, sidecar, maker, mut frozen } => {
+                return Some(self.snapshots.save_copy(&meta, &sidecar, maker, frozen.as_mut()));
+            }
+            SnapshotWork::Stream { meta, sidecar, maker, frozen } => {
+                return Some(self.snapshots.stream_copy(meta, &sidecar, maker, frozen));
+            }
+            SnapshotWork::Checkpoint { meta, sidecar, checkpoint } => {
+                return Some(self.snapshots.save_checkpoint(&meta, &sidecar, checkpoint));
+            }
             SnapshotWork::Sync { meta, job } => {
                 return Some(self.snapshots.sync(meta, job));
             }
             SnapshotWork::Other(job) => job,
         };
         match job {
-            SnapshotJob::Save { .. } | SnapshotJob::Sync { .. } => {
+            SnapshotJob::Save { .. }
+            | SnapshotJob::Copy { .. }
+            | SnapshotJob::Checkpoint { .. }
+            | SnapshotJob::Sync { .. } => {
                 unreachable!("the state was frozen when the job was queued")
             }
             SnapshotJob::Load { meta } => Some(self.snapshots.load(&meta, &mut self.machine)),
@@ -84,6 +99,11 @@ impl SingleMember {
             }
             SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
                 Some(self.snapshots.write_chunk(meta, maker, offset, &bytes, done))
+            }
+            SnapshotJob::RemoveCopy => {
+                // The next copy or the next start removes a file that remains.
+                let _ = self.snapshots.remove_copy();
+                None
             }
             SnapshotJob::EndTransfers => {
                 self.snapshots.end_transfers();

@@ -28,6 +28,7 @@ impl Cluster<'_> {
         let recovered = groups.pop().expect("a single member has one group");
 
         let mut machine = workload.machine(id);
+        workload.use_disk(&mut machine, &self.members[&id].disk.memory);
         let durable = machine.open();
         let applied_through = Index(durable.position.index);
         let applied = match applied_through {

@@ -1,0 +1,178 @@
+//! The file with the values of a server, with real processes.
+
+use crate::common::cluster::Cluster;
+use crate::common::{Client, driftless, eventually, failed, succeeded};
+use std::fs;
+use std::os::unix::fs::{FileExt, MetadataExt};
+
+/// No value stays in memory, and checkpoints are frequent.
+const OPTIONS: [&str; 3] =
+    ["--value-cache-bytes=0", "--snapshot-count=10", "--snapshot-catchup-entries=1"];
+const KEYS: usize = 40;
+
+fn value(key: usize) -> String {
+    format!("value of {key:03};").repeat(5_000)
+}
+
+fn start(cluster: &mut Cluster, name: &str) {
+    cluster.start(name, "new", &cluster.initial_cluster(cluster.places.len()), &OPTIONS);
+}
+
+fn started(names: &[&str]) -> Cluster {
+    let mut cluster = Cluster::of(names.len());
+    for name in names {
+        start(&mut cluster, name);
+    }
+    for name in names {
+        cluster.expect_ready(name);
+    }
+    cluster
+}
+
+fn client(cluster: &Cluster, name: &str) -> Client {
+    Client { endpoints: cluster.endpoint(name) }
+}
+
+fn fill(cluster: &Cluster, name: &str) {
+    for key in 0..KEYS {
+        client(cluster, name).exec(&["put", &format!("key{key:03}"), &value(key)]);
+    }
+}
+
+fn assert_has_all_keys(cluster: &Cluster, name: &str) {
+    let all: String = (0..KEYS).map(|key| value(key) + "\n").collect();
+    assert!(client(cluster, name).exec(&["get", "key", "--prefix", "--value-only"]) == all);
+}
+
+fn snapshot_bytes(cluster: &Cluster, name: &str) -> u64 {
+    let files = fs::read_dir(cluster.files(name).join("snapshots")).expect("it has started");
+    files.filter_map(|file| Some(file.ok()?.metadata().ok()?.len())).sum()
+}
+
+/// Waits until a restart would need the value file for the first key.
+fn wait_for_checkpoint(cluster: &Cluster, name: &str) {
+    let index = |it: fs::DirEntry| {
+        u64::from_str_radix(it.file_name().to_str()?.split('-').nth(1)?, 16).ok()
+    };
+    eventually("the oldest checkpoint has the first key", || {
+        let files = fs::read_dir(cluster.files(name).join("snapshots")).ok()?;
+        let oldest = files.filter_map(|file| index(file.ok()?)).min()?;
+        (oldest >= 25 && snapshot_bytes(cluster, name) < 100_000).then_some(())
+    });
+}
+
+/// Flips a bit in the value of the first key.
+fn damage(cluster: &Cluster, name: &str) {
+    let path = cluster.files(name).join("values");
+    let bytes = fs::read(&path).expect("it has values");
+    let at = bytes.windows(13).position(|it| it == b"value of 000;").expect("it is in the file");
+    let file = fs::OpenOptions::new().write(true).open(path).expect("it is writable");
+    file.write_all_at(b"V", at as u64).expect("it is writable");
+}
+
+fn verify(cluster: &Cluster, name: &str) -> std::process::Output {
+    driftless(["log", "verify", cluster.data_dir(name).to_str().expect("UTF-8")])
+}
+
+#[test]
+fn a_damaged_value_is_never_returned_and_is_repaired_after_a_restart() {
+    let mut cluster = started(&["n1", "n2", "n3"]);
+    fill(&cluster, "n1");
+    wait_for_checkpoint(&cluster, "n2");
+    damage(&cluster, "n2");
+    let read = client(&cluster, "n2").run(&["get", "key000", "--serializable", "--timeout=1"]);
+    assert!(!read.status.success());
+    cluster.process("n2").expect("driftless/values at byte");
+    assert_eq!(cluster.process("n2").ended().code(), Some(1));
+    cluster.running.retain(|(name, _)| name != "n2");
+
+    start(&mut cluster, "n2");
+    cluster.process("n2").expect("a page is damaged");
+    cluster.process("n2").expect("are repaired");
+    cluster.expect_ready("n2");
+    assert_has_all_keys(&cluster, "n2");
+
+    cluster.stop("n2");
+    succeeded(&verify(&cluster, "n2"));
+    assert!(!cluster.files("n2").join("values.suspect").exists());
+}
+
+#[test]
+fn a_single_member_names_its_damaged_or_missing_file_and_keeps_it() {
+    let mut cluster = started(&["n1"]);
+    fill(&cluster, "n1");
+    wait_for_checkpoint(&cluster, "n1");
+    cluster.kill("n1");
+    succeeded(&verify(&cluster, "n1"));
+    let (path, all) = (cluster.files("n1").join("values"), cluster.initial_cluster(1));
+    let refused = || cluster.command("n1", "new", &all, &[]).output().expect("it is built");
+    let intact = fs::read(&path).expect("it has values");
+
+    damage(&cluster, "n1");
+    let report = String::from_utf8_lossy(&verify(&cluster, "n1").stdout).into_owned();
+    assert!(report.contains("PROBLEM") && report.contains("driftless/values at byte"), "{report}");
+    assert!(failed(&refused(), 1).contains("driftless/values at byte"));
+    assert_eq!(fs::read(&path).expect("it stays").len(), intact.len());
+
+    fs::remove_file(&path).expect("it exists");
+    assert!(failed(&refused(), 1).contains("driftless/values at byte"));
+
+    fs::write(&path, intact).expect("the disk has space");
+    start(&mut cluster, "n1");
+    cluster.expect_ready("n1");
+    assert_has_all_keys(&cluster, "n1");
+}
+
+#[test]
+fn a_follower_gets_the_values_although_no_snapshot_has_them() {
+    let mut cluster = started(&["n1", "n2", "n3"]);
+    client(&cluster, "n3").exec(&["put", "first", "value"]);
+    cluster.stop("n3");
+    fill(&cluster, "n1");
+    for name in ["n1", "n2"] {
+        wait_for_checkpoint(&cluster, name);
+        // A leader keeps the entries of a follower that has answered recently.
+        cluster.stop(name);
+        start(&mut cluster, name);
+    }
+    cluster.expect_ready("n1");
+    cluster.expect_ready("n2");
+    fill(&cluster, "n1");
+
+    start(&mut cluster, "n3");
+    cluster.process("n3").expect("loaded the snapshot");
+    cluster.expect_ready("n3");
+    assert_has_all_keys(&cluster, "n3");
+    assert!(snapshot_bytes(&cluster, "n1") + snapshot_bytes(&cluster, "n2") < 400_000);
+
+    // It keeps the received snapshot only until its first checkpoint.
+    client(&cluster, "n3").exec(&["put", "other", "value"]);
+    wait_for_checkpoint(&cluster, "n3");
+    cluster.kill("n3");
+    start(&mut cluster, "n3");
+    cluster.expect_ready("n3");
+    assert_has_all_keys(&cluster, "n3");
+}
+
+#[test]
+fn the_space_of_deleted_values_returns_without_further_writes() {
+    let mut cluster = Cluster::of_one();
+    let load = ["--load", "--keep-keys", "--keyspace=1000", "--value-size=100000", "--seconds=1"];
+    cluster.exec(&[&["bench", "get", "--warmup=1ms", "--clients=4"], &load[..]].concat());
+    cluster.stop("n1");
+    cluster.restart("n1", &["--snapshot-count=10"]);
+    cluster.expect_ready("n1");
+    let path = cluster.files("n1").join("values");
+    let disk_bytes = || fs::metadata(&path).map_or(0, |file| file.blocks() * 512);
+    eventually("a checkpoint has all values", || (disk_bytes() >= 100_000_000).then_some(()));
+
+    cluster.exec(&["put", "kept", "value"]);
+    let revision = cluster.json(&["del", "bench/", "--prefix"])["revision"].to_string();
+    cluster.exec(&["compact", &revision]);
+    eventually("the space returns", || (disk_bytes() < 1_000_000).then_some(()));
+
+    cluster.kill("n1");
+    cluster.restart("n1", &[]);
+    cluster.expect_ready("n1");
+    assert_eq!(cluster.exec(&["get", "", "--prefix", "--value-only"]), "value\n");
+}

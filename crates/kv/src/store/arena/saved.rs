@@ -1,0 +1,168 @@
+//! A segment in a [checkpoint](crate::checkpoint).
+//!
+//! ```text
+//! kind          1 byte    0 settled, 1 log
+//! page size     LEB128
+//! value bytes   LEB128    the length of the segment's values, with the obsolete ones
+//! pages                   for each page: its number plus 1 as LEB128 and its crc32c, or 0 if it is not needed
+//! records                 for each readable one: its head, and the offset of its value in 4 bytes
+//! ```
+
+use super::{Arena, Kind, Location, OBSOLETE, OFFSET_BITS, VALUE_OFFSET_BYTES};
+use crate::encoding::{get_varint, put_varint};
+use crate::store::record::Record;
+use crate::store::value::{Value, Values};
+use crate::value_file::{Extent, ValueFile};
+use std::io;
+use std::sync::Arc;
+
+/// The usual size of the number and the checksum of a page.
+const SAVED_PAGE_BYTES: usize = 7;
+
+impl Arena {
+    /// About the size of all segments in a checkpoint.
+    pub(crate) fn checkpoint_bytes(&self) -> usize {
+        let pages = (self.live - self.live_heads) / super::page_bytes(self.segment_bytes);
+        self.live_heads + pages * SAVED_PAGE_BYTES
+    }
+
+    /// The settled segments, and then those of the log in their order.
+    pub(crate) fn segments_in_order(&self) -> Vec<(u32, Kind)> {
+        let numbered = self.segments.iter().zip(0..);
+        let settled =
+            numbered.filter(|(it, _)| it.as_ref().is_some_and(|it| it.kind == Kind::Settled));
+        let settled = settled.map(|(_, number)| (number, Kind::Settled));
+        settled.chain(self.log.iter().map(|number| (*number, Kind::Log))).collect()
+    }
+
+    /// Whether a segment has readable records up to `revision`.
+    pub(crate) fn has_records(&self, number: u32, revision: i64) -> bool {
+        self.saved_records(number, revision).next().is_some()
+    }
+
+    /// The encoded heads of the readable records up to `revision`, each with the offset of its value.
+    fn saved_records(&self, number: u32, revision: i64) -> impl Iterator<Item = &[u8]> {
+        let heads = &self.segment(number).heads;
+        let records = std::iter::successors(self.record_at(number, 0), move |(.., next)| {
+            self.record_at(number, *next)
+        });
+        records
+            .filter(move |(_, record, next)| {
+                record.main <= revision && heads[next - 1] & OBSOLETE == 0
+            })
+            .map(|(location, _, next)| &heads[location.offset()..next])
+    }
+
+    /// Encodes a segment whose values are in the file. Returns the number of records, and the extent that they need.
+    pub(crate) fn encode_segment(
+        &self,
+        (number, kind): (u32, Kind),
+        revision: i64,
+        out: &mut Vec<u8>,
+    ) -> (u64, Option<Arc<Extent>>) {
+        let segment = self.segment(number);
+        out.push(u8::from(kind == Kind::Log));
+        put_varint(out, super::page_bytes(self.segment_bytes) as u64);
+        put_varint(out, segment.value_bytes as u64);
+        if segment.value_bytes > 0 {
+            segment.extent.as_ref().expect("the values were written").encode(out);
+        }
+
+        let mut records = 0;
+        for head in self.saved_records(number, revision) {
+            out.extend_from_slice(head);
+            records += 1;
+        }
+        (records, segment.extent.clone())
+    }
+
+    /// Adds an encoded segment, and passes each of its records to `accept`. Returns its extent.
+    pub(crate) fn load_segment(
+        &mut self,
+        bytes: &[u8],
+        file: &Arc<ValueFile>,
+        mut accept: impl FnMut(Kind, &Record<'_>, Location) -> Result<(), &'static str>,
+    ) -> Result<Arc<Extent>, &'static str> {
+        let (kind, value_bytes, extent, heads) =
+            decode_start(bytes, file).ok_or("a segment is invalid")?;
+        if kind == Kind::Settled && !self.log.is_empty() {
+            return Err("the segments are in the wrong order");
+        }
+        let number = self.add_segment(kind, Values::Evicted(Arc::<Extent>::clone(&extent)));
+        self.segment_mut(number).heads.reserve_exact(heads.len());
+
+        let (mut rest, mut values_end) = (heads, 0);
+        while !rest.is_empty() {
+            let (record, head_bytes, value) = decode_record(rest).ok_or("a record is invalid")?;
+            let offset = heads.len() - rest.len();
+            if value.start < values_end || value.end > value_bytes || offset >= 1 << OFFSET_BITS {
+                return Err("a record has an invalid place");
+            }
+            values_end = value.end;
+            accept(kind, &record, Location::new(number, offset))?;
+            self.add_head(number, record.main, &rest[..head_bytes], value);
+            rest = &rest[head_bytes + VALUE_OFFSET_BYTES..];
+        }
+
+        let segment = self.segment_mut(number);
+        (segment.value_bytes, segment.extent) = (value_bytes, Some(Arc::clone(&extent)));
+        if !extent.covers(&segment.needed_pages()) {
+            return Err("the page of a value is missing");
+        }
+        let sums = segment.sums();
+        self.sums.add(sums);
+        self.note_unused_pages(number);
+        Ok(extent)
+    }
+
+    /// Ends the loading. Reads all values if they fit into `resident_bytes_max`, or to verify them.
+    pub(crate) fn end_loading(
+        &mut self,
+        resident_bytes_max: usize,
+        verifies: bool,
+    ) -> io::Result<()> {
+        let value_bytes: usize = self.segments.iter().flatten().map(|it| it.value_bytes).sum();
+        let fits = value_bytes <= resident_bytes_max;
+
+        for number in 0..self.segments.len() as u32 {
+            let segment = self.segment(number);
+            let (serial, extent) =
+                (segment.serial, segment.extent.as_ref().expect("it was loaded"));
+            if fits {
+                let values = extent.try_read_all()?;
+                self.evictable.extend((!values.is_empty()).then_some((serial, number)));
+                self.change(number, |segment| segment.values = Values::Closed(Arc::new(values)));
+            } else if verifies {
+                extent.try_read_all()?;
+            }
+            self.evacuate_if_sparse(number);
+        }
+        Ok(())
+    }
+}
+
+/// The kind of an encoded segment, the length of its values, its extent, and its records.
+fn decode_start<'a>(
+    bytes: &'a [u8],
+    file: &Arc<ValueFile>,
+) -> Option<(Kind, usize, Arc<Extent>, &'a [u8])> {
+    let kind = *[Kind::Settled, Kind::Log].get(usize::from(*bytes.first()?))?;
+    let mut at = 1;
+    if get_varint(bytes, &mut at)? != file.page_bytes as u64 {
+        return None;
+    }
+    let value_bytes = i32::try_from(get_varint(bytes, &mut at)?).ok()? as usize;
+    let extent = Extent::decode(file, value_bytes, bytes, &mut at)?;
+    Some((kind, value_bytes, Arc::new(extent), &bytes[at..]))
+}
+
+/// The record at the start of `bytes` with an empty value, the length of its head, and the place of its value.
+fn decode_record(bytes: &[u8]) -> Option<(Record<'_>, usize, std::ops::Range<usize>)> {
+    let mut length = 0;
+    let (record, head_bytes) = Record::decode_head(bytes, |_, value_bytes| {
+        length = value_bytes;
+        Some(Value::default())
+    })?;
+    let from = u32::from_le_bytes(*bytes[head_bytes..].first_chunk()?) as usize;
+    Some((record, head_bytes, from..from.checked_add(length)?))
+}
