@@ -120,15 +120,17 @@ impl FrozenSegments {
             if !arena.has_records(number, self.revision) {
                 return Ok(None);
             }
-            let Some(write) = arena.missing_write(number) else {
+            let Some(transfer) = arena.transfer_to_file(number) else {
                 let (records, extent) = arena.encode_segment((number, kind), self.revision, out);
                 self.hold.extents.lock().extend(extent);
                 return Ok(Some(records));
             };
 
             drop(state);
-            let written = write.execute(&self.hold.file)?;
-            self.shared.write_patiently().versioned.arena.complete_transfer(write, written);
+            let moved = transfer.execute(&self.hold.file)?;
+            self.shared.complete_transfer(transfer, moved);
+            // Values that come from a snapshot must not collect in memory.
+            self.hold.file.storage.request_transfer();
         }
     }
 }

@@ -34,6 +34,11 @@ impl Eviction {
         }
     }
 
+    /// How many bytes of the values in a snapshot are loaded with their keys.
+    pub(crate) fn immediate_bytes(&self) -> usize {
+        self.resident_bytes_max.min(4 << 20)
+    }
+
     /// Notifies the application if values must move.
     pub(crate) fn check(&self, state: &StoreState) {
         if state.versioned.arena.needs_transfer(self.resident_bytes_max) {

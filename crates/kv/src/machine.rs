@@ -7,7 +7,7 @@ use crate::command::Command;
 use crate::cost::{self, Budget};
 use crate::eviction::Eviction;
 use crate::reader::Reader;
-use crate::restore::{load_checkpoint, restore};
+use crate::restore::{load_checkpoint, restore, restore_file};
 use crate::shared::{LOCK_TIMEOUT, RevisionHook, Shared};
 use crate::snapshot::FrozenState;
 use crate::store::StoreState;
@@ -16,7 +16,7 @@ use crate::value_storage::ValueStorage;
 use bytes::Bytes;
 use driftless_machine::{
     Batch, Checkpoint, CheckpointFiles, Durable, Forkable, Release, RestoreError, Snapshot,
-    StateMachine,
+    SnapshotFile, StateMachine,
 };
 use parking_lot::RwLockWriteGuard;
 use std::fmt;
@@ -302,6 +302,14 @@ impl StateMachine for Store {
             self.shared.segment_bytes,
             self.shared.eviction.get(),
         )?);
+        Ok(())
+    }
+
+    fn restore_file(&mut self, mut file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
+        let eviction = self.shared.eviction.get().filter(|it| it.file.storage.loads_later());
+        let Some(eviction) = eviction else { return self.restore(&mut file) };
+        self.replace_state(restore_file(file, self.shared.segment_bytes, eviction)?);
+        eviction.file.storage.request_load();
         Ok(())
     }
 

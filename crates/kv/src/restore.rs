@@ -1,6 +1,7 @@
 //! Reads [snapshots](crate::snapshot) and [checkpoints](crate::checkpoint).
 
 mod blocks;
+mod deferred;
 
 use crate::alarm::Alarm;
 use crate::auth::AuthTable;
@@ -23,7 +24,9 @@ use crate::store::value::Value;
 use crate::value_file::{Extent, ValueFile};
 use blocks::Blocks;
 use bytes::Bytes;
-use driftless_machine::RestoreError;
+use deferred::{Deferred, Source};
+use driftless_machine::{RestoreError, SnapshotFile};
+use parking_lot::Mutex;
 use std::io::Read;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -38,6 +41,28 @@ pub(crate) fn restore(
         eviction = eviction.filter(|eviction| eviction.evict_now(&mut loading.state));
     });
     loading?.finish()
+}
+
+/// Reads a snapshot like [`restore`], but most values of a large snapshot are [`deferred`].
+pub(crate) fn restore_file(
+    mut file: Box<dyn SnapshotFile>,
+    segment_bytes: usize,
+    eviction: &Eviction,
+) -> Result<StoreState, RestoreError> {
+    let start = file.stream_position()?;
+    let mut loading = read_blocks(&mut file, segment_bytes, None, |loading| {
+        let arena = &mut loading.state.versioned.arena;
+        if loading.deferred.is_none() && arena.resident_bytes() >= eviction.immediate_bytes() {
+            arena.close_open_segments();
+            loading.deferred = Some(Deferred::default());
+        }
+    })?;
+    if let Some(deferred) = loading.deferred.take() {
+        let source =
+            Source { file: Mutex::new(file), start, storage: Arc::clone(&eviction.file.storage) };
+        deferred.attach(&mut loading.state.versioned.arena, source);
+    }
+    loading.finish()
 }
 
 /// Reads a checkpoint, and begins to use the value file. Returns the state, and the extents that the checkpoint refers to.
@@ -106,7 +131,9 @@ struct Loading {
     records: Records,
     /// Those of a checkpoint.
     extents: Vec<Arc<Extent>>,
-    /// The position of the last block in the snapshot.
+    /// Set if the values of further records are not copied.
+    deferred: Option<Deferred>,
+    /// The position of the next record in the snapshot.
     offset: u64,
     /// The number of leases in the snapshot.
     leases: u64,
@@ -214,6 +241,7 @@ impl Loading {
             state,
             records,
             extents: Vec::new(),
+            deferred: None,
             offset: 0,
             leases,
             needs_auth,
@@ -263,8 +291,13 @@ impl Loading {
             (encoded, rest) = rest.split_at(size);
             self.records.check(kind, &record)?;
             let (head, value) = encoded.split_at(size - record.value.map_or(0, Value::len));
-            let location =
-                self.state.versioned.arena.append_encoded(kind, record.main, head, value);
+            let (arena, end) = (&mut self.state.versioned.arena, self.offset + size as u64);
+            let copied = if self.deferred.is_some() { &[] } else { value };
+            let location = arena.append_encoded(kind, record.main, head, copied, value.len());
+            if let Some(deferred) = &mut self.deferred {
+                deferred.push(location.segment(), self.offset..end, value.len());
+            }
+            self.offset = end;
             self.records.push(&record, location);
         }
         Ok(())

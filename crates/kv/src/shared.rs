@@ -8,6 +8,7 @@ use crate::apply::Pinned;
 use crate::eviction::Eviction;
 use crate::lease::LeaseHook;
 use crate::store::StoreState;
+use crate::store::arena::{Moved, Transfer};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
 use std::io;
@@ -120,6 +121,12 @@ impl Shared {
     /// The revision up to which obsolete versions may have been removed.
     pub(crate) fn horizon(&self, state: &RwLockReadGuard<'_, StoreState>) -> i64 {
         state.compact_revision.min(self.pinned().oldest_revision)
+    }
+
+    pub(crate) fn complete_transfer(&self, transfer: Transfer, moved: Moved) {
+        // Outlives the lock: it may be the last user of a removed snapshot, which takes long to close.
+        let _source = transfer.source();
+        self.write_patiently().versioned.arena.complete_transfer(transfer, moved);
     }
 
     /// Takes the write lock for background work.

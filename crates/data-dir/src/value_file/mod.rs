@@ -5,9 +5,10 @@ mod system;
 mod tests;
 mod thread;
 
-pub use thread::ValueThread;
+pub use thread::{PostponedLoading, ValueThread};
 
 use driftless_kv::ValueStorage;
+use parking_lot::Mutex;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::ops::Range;
@@ -16,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
+use std::time::Instant;
 
 /// The name of the file among the files of a member.
 pub(crate) const VALUES: &str = "values";
@@ -56,6 +58,9 @@ struct ValueFile {
     /// Created by the first write, so that a member also starts on a full disk.
     file: OnceLock<File>,
     thread: OnceLock<Thread>,
+    /// When the store asked to load the values of a snapshot, until all are loaded.
+    load_requested: Mutex<Option<Instant>>,
+    is_loading_postponed: AtomicBool,
     /// Whether the last write has failed or was refused.
     has_failed: AtomicBool,
 }
@@ -63,7 +68,15 @@ struct ValueFile {
 impl ValueFile {
     fn new(directory: &Path, kind: Kind) -> Self {
         let (file, thread) = (OnceLock::new(), OnceLock::new());
-        Self { directory: directory.to_owned(), kind, file, thread, has_failed: false.into() }
+        Self {
+            directory: directory.to_owned(),
+            kind,
+            file,
+            thread,
+            load_requested: Mutex::default(),
+            is_loading_postponed: false.into(),
+            has_failed: false.into(),
+        }
     }
 
     fn open(&self, creates: bool) -> io::Result<&File> {
@@ -170,6 +183,15 @@ impl ValueStorage for ValueFile {
 
     fn request_transfer(&self) {
         self.thread.get().inspect(|thread| thread.unpark());
+    }
+
+    fn loads_later(&self) -> bool {
+        self.kind == Kind::OfServer
+    }
+
+    fn request_load(&self) {
+        *self.load_requested.lock() = Some(Instant::now());
+        self.request_transfer();
     }
 
     fn value_lost(&self, error: io::Error) -> ! {

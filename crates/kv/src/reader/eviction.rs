@@ -2,6 +2,7 @@
 
 use super::Reader;
 use crate::eviction::Eviction;
+use crate::store::arena::{Arena, Transfer};
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -34,13 +35,23 @@ impl Reader {
     /// Evicts some values, or reads back some that a compaction must move. Returns whether there may
     /// be more to do. Reads and commands continue while it waits for the file.
     pub fn transfer_values(&self) -> bool {
+        self.transfer(|arena, eviction| arena.next_transfer(eviction.resident_bytes_max))
+    }
+
+    /// Loads some of the values that [`restore_file`](driftless_machine::StateMachine::restore_file)
+    /// has left in its snapshot, where reads are slow. Returns whether there may be more to do.
+    pub fn load_values(&self) -> bool {
+        self.transfer(|arena, _| arena.next_deferred())
+    }
+
+    fn transfer(&self, select: fn(&Arena, &Eviction) -> Option<Transfer>) -> bool {
         let shared = self.shared();
         let Some(eviction) = shared.eviction.get() else { return false };
-        let limit = eviction.resident_bytes_max;
-        let transfer = shared.state.read().versioned.arena.next_transfer(limit);
-        let moved = transfer.as_ref().and_then(|transfer| eviction.execute(transfer));
-        let Some((transfer, moved)) = transfer.zip(moved) else { return false };
-        shared.write_patiently().versioned.arena.complete_transfer(transfer, moved);
+        let Some(transfer) = select(&shared.state.read().versioned.arena, eviction) else {
+            return false;
+        };
+        let Some(moved) = eviction.execute(&transfer) else { return false };
+        shared.complete_transfer(transfer, moved);
         true
     }
 

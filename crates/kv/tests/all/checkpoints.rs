@@ -1,5 +1,6 @@
 //! A checkpoint gives the state at which it was frozen, whatever happens during and after it.
 
+use crate::deferred_values::restore_file;
 use crate::eviction::{assert_complete, evicting, fill, transfer_all, used_bytes};
 use crate::random::Random;
 use crate::support::{apply, do_compact, do_put, range, snapshot};
@@ -75,8 +76,17 @@ impl Member {
             26 => self.read(),
             27 if self.saved.len() > 1 => (self.saved.remove(0).0.release)(),
             28 if !self.saved.is_empty() && random.one_in(4) => self.restart(random),
+            29 if random.one_in(8) => self.receive_snapshot(),
+            30 => drop(reader.load_values()),
             _ => self.save(),
         }
+    }
+
+    fn receive_snapshot(&mut self) {
+        self.saving.take().into_iter().for_each(|(_, saved, _)| (saved.release)());
+        self.reading = None;
+        let bytes = snapshot(&mut self.store, 1 << 20);
+        restore_file(&mut self.store, &bytes);
     }
 
     fn read(&mut self) {

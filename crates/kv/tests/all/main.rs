@@ -12,6 +12,7 @@ mod checkpoints;
 mod compaction;
 mod concurrent_reads;
 mod current_revision;
+mod deferred_values;
 mod eviction;
 mod given_up_reads;
 mod lease_holders;

@@ -1,5 +1,7 @@
 //! Damaged bytes cause an error or decode to something else; they never cause a panic.
 
+use crate::checkpoints::{load, save};
+use crate::eviction::evicting;
 use crate::model::Model;
 use crate::random::Random;
 use crate::support::{apply, do_compact, do_put, put, range, snapshot, then};
@@ -197,6 +199,31 @@ fn an_invalid_snapshot_with_valid_checksums_never_panics() {
         }
     }
     assert!(restored > 100, "{restored} were restored");
+}
+
+#[test]
+fn an_invalid_checkpoint_with_valid_checksums_never_panics() {
+    let ((mut store, disk), mut random) = (evicting(4096, 0), Random(6));
+    store.restore(&mut &snapshot(&mut small_store(), 1 << 16)[..]).unwrap();
+    let whole = save(&mut store).bytes;
+    let mut loaded = 0;
+    for at in 12..whole.len() {
+        for flip in [1, 2, 4, 64, 128, 255] {
+            let mut bytes = whole.clone();
+            bytes[at] ^= flip;
+            correct_checksums(&mut bytes);
+            let mut store = disk.after_power_cut(&mut random).store(4096, usize::MAX);
+            if let Ok(_release) = load(&mut store, &bytes) {
+                loaded += 1;
+                for _ in 0..5 {
+                    let _ = apply(&mut store, random.command(20));
+                }
+                let _ = store.reader().hash(0);
+                let _ = snapshot(&mut store, 1 << 16);
+            }
+        }
+    }
+    assert!(loaded > 100, "{loaded} were loaded");
 }
 
 #[test]

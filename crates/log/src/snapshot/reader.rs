@@ -134,3 +134,15 @@ impl<F: DiskFile> io::Read for SnapshotReader<F> {
         Ok(count)
     }
 }
+
+impl<F> io::Seek for SnapshotReader<F> {
+    fn seek(&mut self, to: io::SeekFrom) -> io::Result<u64> {
+        let cursor = match to {
+            io::SeekFrom::Start(offset) => Some(offset),
+            io::SeekFrom::Current(distance) => self.cursor.checked_add_signed(distance),
+            io::SeekFrom::End(distance) => self.len.checked_add_signed(distance),
+        };
+        self.cursor = cursor.ok_or(io::ErrorKind::InvalidInput)?;
+        Ok(self.cursor)
+    }
+}

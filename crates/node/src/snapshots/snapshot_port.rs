@@ -189,7 +189,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
             let release = files.load(&mut reader).map_err(|error| error.to_string())?;
             self.checkpoints.push((meta.last, release));
         } else {
-            machine.restore(&mut reader).map_err(|error| error.to_string())?;
+            machine.restore_file(Box::new(reader)).map_err(|error| error.to_string())?;
         }
         Ok(Some(sidecar))
     }

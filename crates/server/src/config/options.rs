@@ -103,7 +103,7 @@ options! {
         INITIAL_CORRUPT_CHECK: bool = "initial-corrupt-check", default "false";
         /// the same as the gate CompactHashCheck
         COMPACT_HASH_CHECK_ENABLED: bool = "compact-hash-check-enabled", default "false";
-        /// number of entries between snapshots, or 256 MiB of them; a large store waits for more
+        /// number of entries between snapshots, or 256 MiB of them; a store with many keys waits for more
         SNAPSHOT_COUNT: u64 = "snapshot-count", value "ENTRIES", default "1000000",
             expected "a number of entries";
         /// number of entries to keep after a snapshot, for slow followers
@@ -242,7 +242,7 @@ options! {
         /// threads serve the rest [cores - 1; 0 on one or two cores]
         CLIENT_THREADS: Option<usize> = "client-threads", value "COUNT", within 0..=256,
             expected "a number of threads from 0 to 256";
-        /// size of the newest values, which stay in memory; older ones are read from a temporary
+        /// size of the newest values, which stay in memory; older ones are read from a
         /// file in the data directory. -1: all values stay in memory
         VALUE_CACHE_BYTES: i64 = "value-cache-bytes", value "BYTES", default "67108864",
             expected "a number of bytes";

@@ -84,7 +84,17 @@ fn lost_writes_and_stale_reads_are_detected() {
 
 #[test]
 fn checkpoints_survive_the_faults_of_their_disks() {
-    for seed in 0..12 {
+    run_with_value_files(0..12);
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn checkpoints_survive_in_many_runs() {
+    run_with_value_files(12..300);
+}
+
+fn run_with_value_files(seeds: std::ops::Range<u64>) {
+    for seed in seeds {
         let run = StoreRun { has_value_file: true, ..StoreRun::default() };
         assert_eq!(run_store(Scenario::draw(seed), run).failure, None, "seed {seed}");
     }
