@@ -8,7 +8,7 @@ use crate::store::arena::{Moved, Transfer, page_bytes};
 use crate::value_file::ValueFile;
 use crate::value_storage::ValueStorage;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 /// The value file of a store, and its limit for the values in memory.
 pub(crate) struct Eviction {
@@ -18,6 +18,11 @@ pub(crate) struct Eviction {
     pub(crate) has_state: AtomicBool,
     /// Whether checkpoints have replaced the snapshots.
     pub(crate) has_checkpoints: AtomicBool,
+    /// The size of the readable records when this process last froze a checkpoint, for which the member keeps disk space
+    /// free. `u64::MAX` if that is unknown.
+    pub(crate) copy_bytes: AtomicU64,
+    /// Whether the state was frozen or loaded as a checkpoint. Otherwise the member may still have a whole snapshot.
+    pub(crate) is_in_checkpoint: AtomicBool,
 }
 
 impl Eviction {
@@ -31,6 +36,8 @@ impl Eviction {
             resident_bytes_max,
             has_state: AtomicBool::new(false),
             has_checkpoints: AtomicBool::new(false),
+            copy_bytes: AtomicU64::new(u64::MAX),
+            is_in_checkpoint: AtomicBool::new(false),
         }
     }
 

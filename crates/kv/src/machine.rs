@@ -135,6 +135,10 @@ impl Store {
     fn replace_state(&self, mut state: StoreState) {
         let (before, clock_ms) = (self.shared.revision(), state.leases.records.clock_ms);
         self.note_state(&state);
+        self.shared
+            .eviction
+            .get()
+            .inspect(|it| it.is_in_checkpoint.store(false, Ordering::Relaxed));
         let old = {
             let mut current = self.shared.state.write();
             self.shared.generation.fetch_add(1, Ordering::Release);
@@ -326,7 +330,9 @@ impl CheckpointFiles for Store {
     fn freeze(&mut self) -> Checkpoint {
         let hold = Hold::new(&self.eviction().file, Vec::new());
         let content = Box::new(FrozenState::new(Arc::clone(&self.shared), Some(Arc::clone(&hold))));
-        let copy_bytes = self.reader().size().in_use_bytes;
+        let copy_bytes = self.shared.state.read().versioned.arena.bytes().1 as u64;
+        self.eviction().copy_bytes.store(copy_bytes, Ordering::Relaxed);
+        self.eviction().is_in_checkpoint.store(true, Ordering::Relaxed);
         Checkpoint { content, copy_bytes, release: hold.into_release() }
     }
 
@@ -338,6 +344,7 @@ impl CheckpointFiles for Store {
         let (state, hold) = load_checkpoint(file, self.shared.segment_bytes, self.eviction())?;
         self.use_version(CHECKPOINT_VERSION);
         self.replace_state(state);
+        self.eviction().is_in_checkpoint.store(true, Ordering::Relaxed);
         Ok(hold.into_release())
     }
 }

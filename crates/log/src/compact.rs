@@ -32,7 +32,10 @@ impl<D: Disk> Log<D> {
         if let Some(record) = self.record_of_base(group, snapshot) {
             self.append_items(&[Item::Record(&record)])?;
         }
-        self.groups.get_mut(&group).expect("the group exists").release(through);
+        let held = self.groups.get_mut(&group).expect("the group exists");
+        held.forget_snapshot_bytes();
+        held.release(through);
+        self.snapshots_bytes.take();
         self.recycle()
     }
 

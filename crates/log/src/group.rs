@@ -179,6 +179,11 @@ impl Group {
         base.map_or(0, |base| *base.bytes.get_or_init(|| measure(base.meta.last)))
     }
 
+    /// A checkpoint file may have replaced the snapshot at the same position.
+    pub(crate) fn forget_snapshot_bytes(&mut self) {
+        self.base.iter_mut().for_each(|base| base.bytes = OnceLock::new());
+    }
+
     /// Whether the newest hard state or base is in a segment before `segment`.
     pub(crate) fn has_state_before(&self, segment: u64) -> bool {
         self.hard_state_segment < segment

@@ -89,6 +89,29 @@ fn space_can_be_freed_after_the_store_filled_the_disk() {
     assert_eq!(cluster.exec(&["get", "--prefix", "", "--count"]), "1\n");
 }
 
+/// The freed space is less than the old size of the store, so the member must also keep less free for a copy.
+#[test]
+fn a_compaction_ends_the_refusal_after_another_program_has_filled_the_disk() {
+    let mut cluster = Cluster::of(1);
+    let Some(_disk) = SmallDisk::mount(&cluster, "n1", 1000) else { return };
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &["--snapshot-count=20"]);
+    cluster.expect_ready("n1");
+    let load = ["--load", "--keep-keys", "--keyspace=300", "--value-size=1000000", "--clients=2"];
+    cluster.exec(&[&["bench", "get", "--warmup=1ms", "--seconds=1"], &load[..]].concat());
+
+    let mut other = fs::File::create(cluster.data_dir("n1").join("other")).expect("it has space");
+    while other.write_all(&[1; 1 << 16]).is_ok() {}
+    other.set_len(other.metadata().expect("it exists").len() - (4 << 20)).expect("it shrinks");
+    let is_healthy =
+        |code| get(&cluster.endpoint("n1"), "/health").ok()?.contains(code).then_some(());
+    eventually("the alarm is raised", || is_healthy(" 503 "));
+
+    cluster.exec(&["del", "bench/0000000000", "bench/0000000200"]);
+    cluster.exec(&["compact"]);
+    eventually("the alarm is over", || is_healthy(" 200 "));
+    assert!(put_large(&cluster, "n1", "after").status.success());
+}
+
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn a_leader_with_a_full_disk_transfers_its_leadership() {

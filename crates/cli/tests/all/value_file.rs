@@ -146,7 +146,6 @@ fn a_follower_gets_the_values_although_no_snapshot_has_them() {
     assert!(snapshot_bytes(&cluster, "n1") + snapshot_bytes(&cluster, "n2") < 400_000);
 
     // It keeps the received snapshot only until its first checkpoint.
-    client(&cluster, "n3").exec(&["put", "other", "value"]);
     wait_for_checkpoint(&cluster, "n3");
     cluster.kill("n3");
     start(&mut cluster, "n3");

@@ -186,7 +186,7 @@ impl ValueStorage for ValueFile {
     }
 
     fn loads_later(&self) -> bool {
-        self.kind == Kind::OfServer
+        true
     }
 
     fn request_load(&self) {
@@ -203,11 +203,17 @@ impl ValueStorage for ValueFile {
 
         let marked = File::create(self.directory.join(SUSPECT));
         let marked = marked.and_then(|_| File::open(&self.directory)?.sync_all());
-        log::error!(
-            "this member stops, because it cannot read a value from {error}. Check the disk of the \
-             data directory, and restart the member. It then verifies all values, and replaces \
-             damaged ones by the store of another member"
-        );
+        if self.kind == Kind::OfServer {
+            log::error!(
+                "this member stops, because it cannot read a value from {error}. Check the disk of the \
+                 data directory, and restart the member. It then verifies all values, and replaces \
+                 damaged ones by the store of another member"
+            );
+        } else {
+            log::error!(
+                "cannot read a value from {error}. Repeat the command, which then verifies all values first"
+            );
+        }
         if let Err(error) = marked {
             log::error!("create the empty file {SUSPECT} beside it before the restart: {error}");
         }

@@ -6,6 +6,10 @@ use crate::store::arena::{Arena, Transfer};
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 
+/// A further checkpoint must free at least this much.
+const WORTH_BYTES: u64 = 16 << 20;
+const WORTH_BYTES_ON_FULL_DISK: u64 = 256 << 10;
+
 /// The result of [`Reader::value_file_size`], in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ValueFileSize {
@@ -15,20 +19,6 @@ pub struct ValueFileSize {
     pub obsolete: u64,
     /// The free pages that have disk space.
     pub spare: u64,
-    /// About the size of a checkpoint.
-    pub checkpoint: u64,
-}
-
-impl ValueFileSize {
-    /// Whether a further checkpoint frees enough space to be worth its writes.
-    pub fn needs_checkpoint(&self, is_disk_full: bool) -> bool {
-        let worth_min = if is_disk_full {
-            256 << 10
-        } else {
-            (self.needed / 8).max(4 * self.checkpoint).max(16 << 20)
-        };
-        self.obsolete >= worth_min
-    }
 }
 
 impl Reader {
@@ -82,8 +72,27 @@ impl Reader {
             needed,
             obsolete: file.used_bytes().saturating_sub(needed),
             spare: file.spare_bytes(),
-            checkpoint: state.versioned.arena.checkpoint_bytes() as u64,
         }
+    }
+
+    /// Whether a further checkpoint frees enough disk space to be worth its writes.
+    pub fn needs_checkpoint(&self, is_disk_full: bool) -> bool {
+        let Some(eviction) = self.eviction_with_state() else { return false };
+        let ValueFileSize { needed, obsolete, .. } = self.value_file_size();
+        let state = self.shared().state.read();
+        let arena = &state.versioned.arena;
+        let live = arena.bytes().1 as u64;
+
+        // Until its values are loaded, a checkpoint would take long, and delay the transfers to followers.
+        let frees_snapshot = !eviction.is_in_checkpoint.load(Relaxed) && !arena.has_deferred();
+        if frees_snapshot && live >= WORTH_BYTES_ON_FULL_DISK {
+            return true;
+        }
+        if is_disk_full {
+            let shrunk = eviction.copy_bytes.load(Relaxed).saturating_sub(live);
+            return obsolete.max(shrunk) >= WORTH_BYTES_ON_FULL_DISK;
+        }
+        obsolete >= (needed / 8).max(4 * arena.checkpoint_bytes() as u64).max(WORTH_BYTES)
     }
 
     fn eviction_with_state(&self) -> Option<&Eviction> {

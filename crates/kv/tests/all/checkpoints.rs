@@ -248,19 +248,55 @@ fn a_further_checkpoint_frees_the_space_of_compacted_values() {
     for key in 0..10_000 {
         do_put(&mut store, &format!("k{key:04}"), "");
     }
-    assert!(!reader.value_file_size().needs_checkpoint(true));
+    assert!(!reader.needs_checkpoint(true));
 
     do_compact(&mut store, reader.revision()).unwrap();
     while reader.sweep() | reader.transfer_values() | reader.return_spare_pages() {}
     assert!(disk.file_bytes() >= 1_000_000);
-    assert!(reader.value_file_size().needs_checkpoint(true));
-    assert!(!reader.value_file_size().needs_checkpoint(false), "a megabyte is not worth it");
+    assert!(reader.needs_checkpoint(true));
+    assert!(!reader.needs_checkpoint(false), "a megabyte is not worth it");
 
     let _second = save(&mut store);
     (first.release)();
     while reader.return_spare_pages() {}
     assert_eq!(disk.file_bytes(), 0);
-    assert!(!reader.value_file_size().needs_checkpoint(true));
+    assert!(!reader.needs_checkpoint(true));
+}
+
+#[test]
+fn a_checkpoint_right_after_a_compaction_is_repeated_on_a_full_disk() {
+    let (mut store, _) = evicting(4096, 0);
+    let reader = store.reader();
+    for _ in 0..10 {
+        fill(&mut store, 0..1000);
+    }
+    do_compact(&mut store, reader.revision()).unwrap();
+
+    // The member keeps the space for a copy of all history free.
+    (save(&mut store).release)();
+    reader.collect_free_pages();
+    assert_eq!(reader.value_file_size().obsolete, 0);
+    assert!(reader.needs_checkpoint(true) && !reader.needs_checkpoint(false));
+    assert!(freeze(&mut store).copy_bytes < 200_000);
+    assert!(!reader.needs_checkpoint(true));
+}
+
+#[test]
+fn a_whole_snapshot_is_replaced_once_its_values_are_loaded() {
+    let (mut store, disk) = evicting(4096, 0);
+    let reader = store.reader();
+    fill(&mut store, 0..10_000);
+    let bytes = snapshot(&mut store, 1 << 20);
+    restore_file(&mut store, &bytes);
+    assert!(!reader.needs_checkpoint(false));
+    while reader.load_values() {}
+    assert!(reader.needs_checkpoint(false));
+
+    let saved = save(&mut store);
+    assert!(!reader.needs_checkpoint(false));
+    let mut restarted = disk.store(4096, 0);
+    let _release = load(&mut restarted, &saved.bytes).unwrap();
+    assert!(!restarted.reader().needs_checkpoint(false));
 }
 
 #[test]

@@ -4,9 +4,11 @@
 //! then synced its own disk, and may have written a checkpoint file that refers to it. No other member can load that. So
 //! the member makes a *copy* of its state for a follower or an export: a file, or else a stream.
 
-use driftless_raft::{Index, Position, Time};
+use driftless_raft::{Index, NodeId, Position, Time};
+use std::collections::BTreeMap;
 
-/// A copy is kept for this long after its last use, so that an interrupted transfer can continue.
+/// A copy is kept for this long after its last use, so that an interrupted transfer can continue. A stream keeps compacted
+/// data alive, so only a transfer that advances counts as its use.
 const COPY_KEPT_US: u64 = 10_000_000;
 
 /// What a checkpoint consists of.
@@ -20,7 +22,11 @@ pub(crate) enum CheckpointKind {
 pub(crate) struct Copies {
     pub(crate) kind: CheckpointKind,
     early_checkpoint: EarlyCheckpoint,
+    /// Whether the state machine wants a further checkpoint file, even without further entries.
+    pub(crate) is_renewal_wanted: bool,
     copy: CopyFile,
+    /// The most bytes of the copy that each receiver has acknowledged.
+    received: BTreeMap<NodeId, u64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +36,7 @@ enum CopyFile {
     ToRemove,
 }
 
-/// The checkpoint that frees a whole snapshot. A restored state machine learns its position only from the next batch.
+/// The sync that frees a whole snapshot. A restored state machine learns its position only from the next batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum EarlyCheckpoint {
     None,
@@ -40,12 +46,21 @@ enum EarlyCheckpoint {
 
 impl Copies {
     pub(crate) fn new(kind: CheckpointKind) -> Self {
-        Self { kind, early_checkpoint: EarlyCheckpoint::None, copy: CopyFile::None }
+        Self {
+            kind,
+            early_checkpoint: EarlyCheckpoint::None,
+            is_renewal_wanted: false,
+            copy: CopyFile::None,
+            received: BTreeMap::new(),
+        }
     }
 
     /// The log may refer to a whole snapshot, which replaces the state.
     pub(crate) fn depend_on_file(&mut self) {
-        self.early_checkpoint = EarlyCheckpoint::AfterNextBatch;
+        // A state machine with checkpoint files asks for one itself, when that is cheap.
+        if self.kind == CheckpointKind::Sync {
+            self.early_checkpoint = EarlyCheckpoint::AfterNextBatch;
+        }
         self.lose_copy();
     }
 
@@ -60,6 +75,7 @@ impl Copies {
     }
 
     pub(crate) fn checkpoint_begun(&mut self) {
+        self.is_renewal_wanted = false;
         if self.needs_early_checkpoint() {
             self.early_checkpoint = EarlyCheckpoint::None;
         }
@@ -72,6 +88,16 @@ impl Copies {
 
     pub(crate) fn copy_saved(&mut self, now: Time, last: Position) {
         self.copy = CopyFile::Usable { last, used_at: now };
+        self.received.clear();
+    }
+
+    pub(crate) fn record_ack(&mut self, now: Time, from: NodeId, received: u64) {
+        let most = self.received.entry(from).or_default();
+        if let CopyFile::Usable { used_at, .. } = &mut self.copy
+            && received > *most
+        {
+            (*most, *used_at) = (received, now);
+        }
     }
 
     pub(crate) fn has_copy(&self) -> bool {
@@ -95,7 +121,7 @@ impl Copies {
     pub(crate) fn take_removal(&mut self, now: Time, is_sending: bool) -> bool {
         let is_due = match &mut self.copy {
             CopyFile::None => false,
-            CopyFile::Usable { used_at, .. } if is_sending => {
+            CopyFile::Usable { used_at, .. } if is_sending && self.kind == CheckpointKind::Sync => {
                 *used_at = now;
                 false
             }
@@ -126,6 +152,21 @@ mod tests {
         assert!(copies.needs_early_checkpoint());
         copies.checkpoint_begun();
         assert!(!copies.needs_early_checkpoint());
+    }
+
+    #[test]
+    fn a_stream_stays_only_while_a_transfer_advances() {
+        let mut copies = Copies::new(CheckpointKind::File);
+        copies.copy_saved(Time(0), Position::new(1, 5));
+        for (step, receiver, received) in [(1, 2, 100), (2, 2, 200), (3, 3, 100)] {
+            let now = Time(step * (COPY_KEPT_US - 1));
+            assert!(!copies.take_removal(now, true));
+            copies.record_ack(now, NodeId(receiver), received);
+        }
+
+        // The disk of the receiver is full, and each attempt ends at the same place.
+        copies.record_ack(Time(4 * COPY_KEPT_US), NodeId(2), 200);
+        assert!(copies.take_removal(Time(4 * COPY_KEPT_US), true));
     }
 
     #[test]

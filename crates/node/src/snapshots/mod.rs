@@ -54,8 +54,6 @@ pub(crate) struct Snapshots {
     copies: Option<Box<Copies>>,
     /// The version from which the state machine writes checkpoint files, until it is agreed.
     checkpoint_files_since: Option<u32>,
-    /// Whether the state machine wants a further checkpoint file, even without further entries.
-    is_wanted_by_machine: bool,
     /// The last entry of the snapshot that the log was opened with, or durably replaced by.
     restored: Option<Position>,
     saving: Option<Saving>,
@@ -96,7 +94,6 @@ impl Snapshots {
             newest,
             copies: None,
             checkpoint_files_since: None,
-            is_wanted_by_machine: false,
             saving: None,
             to_load: None,
             loading: None,
@@ -133,9 +130,6 @@ impl Snapshots {
     pub(crate) fn use_version(&mut self, agreed: u32) {
         if self.checkpoint_files_since.take_if(|since| *since <= agreed).is_some() {
             self.copies = Some(Box::new(Copies::new(CheckpointKind::File)));
-            if self.newest.is_some() || self.is_saving() {
-                self.depend_on_file();
-            }
         }
     }
 
@@ -248,10 +242,11 @@ impl Snapshots {
         !std::mem::replace(&mut self.is_wanted_by_log, true)
     }
 
-    /// The newest checkpoint file refers to much data that the state machine does not need any more.
+    /// A further checkpoint file would free disk space.
     pub(crate) fn request_by_machine(&mut self) {
-        self.is_wanted_by_machine =
-            self.checkpoint_kind() == Some(CheckpointKind::File) && !self.is_saving();
+        if let Some(copies) = self.copies.as_mut().filter(|_| self.saving.is_none()) {
+            copies.is_renewal_wanted = copies.kind == CheckpointKind::File;
+        }
     }
 
     /// The application wants a snapshot that covers `least`, which is applied.
@@ -280,7 +275,9 @@ impl Snapshots {
         // the transfer, or make it start again.
         let intervals = if self.sending.is_empty() { 1 } else { POSTPONED_MAX };
         let enough = self.are_intervals_over(options, intervals, 1) && self.is_in_proportion(1);
-        let is_useful = enough || self.is_wanted_by_machine || self.is_needed(low_space);
+        let is_renewal_wanted = self.copies.as_ref().is_some_and(|copies| copies.is_renewal_wanted);
+        let renews = is_renewal_wanted && (self.sending.is_empty() || low_space);
+        let is_useful = enough || renews || self.is_needed(low_space);
         let is_stream_wanted = self.wanted && self.can_stream();
         !self.is_saving() && (!self.is_paused() && is_useful || is_stream_wanted)
     }
@@ -345,7 +342,7 @@ impl Snapshots {
         if kind == Saving::Copy {
             self.copies.iter_mut().for_each(|copies| copies.copy_begun());
         } else {
-            (self.bytes_since, self.entries_since, self.is_wanted_by_machine) = (0, 0, false);
+            (self.bytes_since, self.entries_since) = (0, 0);
             self.copies.iter_mut().for_each(|copies| copies.checkpoint_begun());
         }
         kind

@@ -120,6 +120,7 @@ impl Snapshots {
     /// `from` has `received` bytes. Returns whether it had more before.
     pub(crate) fn record_ack(&mut self, now: Time, from: NodeId, received: u64) -> bool {
         let Some(sending) = self.sending.get_mut(&from) else { return false };
+        self.copies.iter_mut().for_each(|copies| copies.record_ack(now, from, received));
         let has_discarded = received < sending.received;
         (sending.last_ack, sending.received) = (now, received);
         has_discarded

@@ -111,6 +111,10 @@ impl Arena {
         }
     }
 
+    pub(crate) fn has_deferred(&self) -> bool {
+        !self.deferred.is_empty()
+    }
+
     /// The transfer that loads the oldest deferred values.
     pub(crate) fn next_deferred(&self) -> Option<Transfer> {
         self.deferred.first_key_value().map(|(_, number)| self.transfer(*number, false))

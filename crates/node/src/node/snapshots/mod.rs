@@ -51,10 +51,15 @@ impl Node {
     /// Writes a further checkpoint file soon, so that the state machine can free the data of the newest one. It has no
     /// effect on a member without such files.
     pub fn renew_checkpoint(&mut self, actions: &mut Vec<Action>) {
-        if !self.lifecycle.has_stopped() && !self.is_witness() {
-            self.snapshots.request_by_machine();
+        if !self.lifecycle.has_stopped() {
+            self.renew_checkpoint_later();
             self.advance_state_machine(actions);
         }
+    }
+
+    /// Like [`Node::renew_checkpoint`], but only when the state machine gets other work.
+    pub fn renew_checkpoint_later(&mut self) {
+        self.snapshots.request_by_machine();
     }
 
     /// Takes a snapshot as soon as possible, unless the newest one covers all applied entries.
@@ -157,8 +162,8 @@ impl Node {
 
         actions.push(Action::Report(Report::SnapshotSaved { last }));
         self.snapshots.set_newest(meta);
-        // After a restart, a follower that is a little behind must not need a copy.
-        let previous = if is_early { Index(0) } else { previous };
+        // After a restart, a follower that is a little behind must not need a copy. Nor must it after a renewal.
+        let previous = if is_early || previous == last.index { Index(0) } else { previous };
         self.compact_after_snapshot(moment, previous, last.index, frees_space, actions);
     }
 

@@ -133,7 +133,7 @@ impl<B: Backend> Maintenance<B> {
             }
 
             let backend = self.member.backend();
-            if reader.value_file_size().needs_checkpoint(backend.status().low_space) {
+            if reader.needs_checkpoint(backend.status().low_space) {
                 backend.renew_checkpoint();
             }
             sleep(RECLAIM_INTERVAL).await;

@@ -217,6 +217,10 @@ impl Cluster<'_> {
         {
             self.loaded(process, index, result)?;
         }
+        // A server does this to free space, often at the position of its newest file.
+        if self.single(process).machine.checkpoint_files().is_some() && self.random.chance(1, 4) {
+            self.single(process).node.renew_checkpoint_later();
+        }
         self.schedule_snapshot_work(process);
         let is_reported = self.scenario.sabotage == Some(Sabotage::PurgeEarly);
         match done {
