@@ -22,7 +22,7 @@ const DOCUMENT: &str = "docs/contributors/faults.md";
 /// The numbers of the mutations of the algorithm and the node. (30 and 32 to 34 concern the log,
 /// whose own tests detect them.)
 fn numbers() -> impl Iterator<Item = u64> {
-    (1..=29).chain([31]).chain(35..=42)
+    (1..=29).chain([31]).chain(35..=43)
 }
 
 /// How many mutations have the number 36.
@@ -30,6 +30,8 @@ const LIVENESS: usize = 3;
 
 /// The number of the mutations that the simulations of `driftless-sqlite` must detect.
 const SQLITE: u64 = 42;
+/// The number of the mutations that the workload of the store must find.
+const VALUE_FILE: u64 = 43;
 
 /// A line of the table.
 struct Row {
@@ -84,6 +86,8 @@ impl SourceMutation {
     fn named_test(&self) -> NamedTest<'_> {
         let (package, folder, target): (_, _, &[&str]) = if self.number == SQLITE {
             ("driftless-sqlite", "crates/sqlite", &["--test", "all"])
+        } else if self.number == VALUE_FILE {
+            ("driftless-workload", "crates/workload", &["--test", "all"])
         } else if self.simulation.is_some() {
             ("driftless-sim", "crates/sim", &["--test", "all"])
         } else if self.file.starts_with("crates/raft/") {

@@ -16,12 +16,13 @@ from typing import NamedTuple
 import commands
 import control_plane
 import etcd_benchmark
+import large
 import lasting
 import silent
 import sizes
 from cluster import Cluster, Server, wait_for
 from figures import Figure, Figures, print_figures
-from places import NARROW_BYTES_PER_SECOND, Network, machine, own_device
+from places import NARROW_BYTES_PER_SECOND, Network, machine
 
 
 def duration(default: int) -> float:
@@ -183,43 +184,6 @@ def pause_after_loss(cluster: Cluster, network: Network) -> float:
     return min(end for start, end in puts if start > healed) - healed
 
 
-def written(server: Server, stack: ExitStack) -> Figures:
-    place = stack.enter_context(own_device())
-    cluster = stack.enter_context(Cluster(server, [place], "--snapshot-count=10000").running())
-    device = os.stat(place.folder).st_dev
-
-    def counters() -> tuple[int, int]:
-        place.run("sync", "--file-system", place.folder)
-        sectors = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6]
-        return int(sectors) * 512, cluster.proc(0, "io", "write_bytes")
-
-    def snapshots() -> float:
-        # Puts during a snapshot belong to the next cycle, so the load waits for its end.
-        wait_for("the end of a snapshot", lambda: not cluster.metric(0, "driftless_snapshot_under_way"))
-        return cluster.metric(0, "driftless_snapshots_saved_total", "etcd_snap_fsync_duration_seconds_count")
-
-    def cycle(clients: int) -> int:
-        """Overwrites keys until a compaction and a snapshot have ended. Returns the number of puts."""
-        run = "--keyspace=1000", "--value-size=1000", "--seconds=1", "--warmup=1ms"
-        earlier, puts, compacted = snapshots(), 0, 0
-        while snapshots() == earlier or not compacted:
-            if puts > 2_000_000:
-                raise RuntimeError(f"no snapshot after {puts} puts")
-            puts += cluster.bench("put", clients, *run)["operations"]
-            if puts >= compacted + 50_000:
-                revision, compacted = cluster.status(0)["header"]["revision"], puts
-                cluster.http(0, "/v3/kv/compaction", {"revision": revision, "physical": True})
-        return puts
-
-    cluster.load(100_000, 10_000)
-    # The first cycle ends at a snapshot of the whole store, where the measured one begins.
-    cycle(64)
-    before, puts, after = counters(), cycle(16), counters()
-    yield Figure("at the device", (after[0] - before[0]) / puts, 1000)
-    yield Figure("in `/proc/PID/io`", (after[1] - before[1]) / puts, 1000)
-    print(f"{puts} puts, with a store of {cluster.status(0)['dbSizeInUse']} bytes", file=sys.stderr)
-
-
 def takeover(server: Server, stack: ExitStack) -> Figures:
     places = [stack.enter_context(machine())] * 3
     # A key with its value takes one page of etcd's database.
@@ -319,7 +283,9 @@ TABLES = {
     "loss": Table(loss, "work | figure", NAMESPACES),
     "lasting": Table(lasting.measure, "fault", f"{NAMESPACES} && strace -V", ratio=""),
     "silent": Table(silent.measure, "fault", NAMESPACES, ratio=""),
-    "written": Table(written, "bytes per put", "mkfs.ext4 -V && losetup --find"),
+    "large": Table(
+        partial(large.measure, positive("OBJECTS", 333_000)), "figure", "go version && mkfs.ext4 -V && losetup --find"
+    ),
     "takeover": Table(takeover, "etcd's database", ratio=""),
     "commands": Table(
         partial(commands.measure, REPETITIONS), "command", "etcdctl version && etcdutl version", repetitions=1, ratio=""
@@ -340,7 +306,10 @@ def print_table(name: str, servers: list[Server]) -> None:
         for server, own in zip(servers, measured, strict=True):
             print(f"{name}, repetition {repetition + 1}: {server.name}", file=sys.stderr)
             with ExitStack() as stack, closing(table.measure(server, stack)) as figures:
-                own += figures
+                for figure in figures:
+                    # A later failure must not lose a measurement that took minutes.
+                    print(f"    {figure.label} {figure.group}: {figure.value:g}", file=sys.stderr)
+                    own.append(figure)
     print(f"\n{name}:\n")
     print_figures(table.heading, table.ratio.format(servers[1].name), [server.name for server in servers], measured)
     sys.stdout.flush()
@@ -371,7 +340,7 @@ def main() -> None:
         failed, output = subprocess.getstatusoutput(NEEDS[name])
         if HOSTS and name != "requests":
             failed, output = True, "it does not run on HOSTS"
-        elif name in ("distant", "loss", "lasting", "silent", "written") and os.geteuid() != 0:
+        elif name in ("distant", "loss", "lasting", "silent", "large") and os.geteuid() != 0:
             failed, output = True, "it needs root"
         if failed:
             print(f"SKIPPED: {name}: {output}", file=sys.stderr)
