@@ -12,7 +12,7 @@ from figures import Figure, Figures
 from places import own_device
 
 VALUE_BYTES = 6_000
-# A round is a twentieth of the store. Driftless needs three times the store until it moves old values at its final rate.
+# A round is a twentieth of the store. Driftless moves old values only after nearly three times the store.
 ROUNDS_PER_STORE = 20
 WARM_UP_ROUNDS = 50
 MEASURED_ROUNDS = 20
@@ -33,7 +33,10 @@ def measure(keys: int, server: Server, stack: ExitStack) -> Figures:
         return 512 * int(Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat").read_text().split()[6])
 
     def write(what: int | str) -> None:
-        with place.spawn("sh", "-c", '"$@"; echo $?', "sh", client, cluster.endpoints[0], str(keys), str(what)) as (_, out):
+        with place.spawn("sh", "-c", '"$@"; echo $?', "sh", client, cluster.endpoints[0], str(keys), str(what)) as (
+            _,
+            out,
+        ):
             os.set_blocking(out.fileno(), False)
             while not (status := out.readline().strip()):
                 used.append(shutil.disk_usage(place.folder).used - empty)

@@ -100,7 +100,7 @@ fn a_compaction_ends_the_refusal_after_another_program_has_filled_the_disk() {
     cluster.exec(&[&["bench", "get", "--warmup=1ms", "--seconds=1"], &load[..]].concat());
 
     let mut other = fs::File::create(cluster.data_dir("n1").join("other")).expect("it has space");
-    while other.write_all(&[1; 1 << 16]).is_ok() {}
+    while other.write_all(&[1; 1 << 13]).is_ok() {}
     other.set_len(other.metadata().expect("it exists").len() - (4 << 20)).expect("it shrinks");
     let is_healthy =
         |code| get(&cluster.endpoint("n1"), "/health").ok()?.contains(code).then_some(());

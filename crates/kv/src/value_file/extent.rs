@@ -146,7 +146,10 @@ impl Extent {
     ) -> io::Result<Vec<u8>> {
         let page_bytes = self.file.page_bytes;
         let pages = range.start / page_bytes..range.end.div_ceil(page_bytes);
-        // A large `vec![0; _]` would cost a fault for each page.
+        #[expect(
+            clippy::slow_vector_initialization,
+            reason = "a large `vec![0; _]` would cost a fault for each page"
+        )]
         let mut bytes = Vec::with_capacity(pages.len() * page_bytes);
         bytes.resize(pages.len() * page_bytes, 0);
 
