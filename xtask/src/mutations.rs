@@ -86,7 +86,7 @@ impl SourceMutation {
     fn named_test(&self) -> NamedTest<'_> {
         let (package, folder, target): (_, _, &[&str]) = if self.number == SQLITE {
             ("driftless-sqlite", "crates/sqlite", &["--test", "all"])
-        } else if self.number == VALUE_FILE {
+        } else if self.number == VALUE_FILE && self.simulation.is_some() {
             ("driftless-workload", "crates/workload", &["--test", "all"])
         } else if self.simulation.is_some() {
             ("driftless-sim", "crates/sim", &["--test", "all"])

@@ -4,7 +4,7 @@ use super::SnapshotPort;
 use crate::port::SnapshotDone;
 use driftless_log::memory::MemoryDisk;
 use driftless_log::{Disk, SnapshotMeta, SnapshotStore};
-use driftless_machine::Snapshot;
+use driftless_machine::{Checkpoint, Snapshot};
 use driftless_raft::{GroupId, Membership, NodeId, Position};
 use std::io;
 
@@ -123,4 +123,29 @@ fn an_abandoned_transfer_closes_its_snapshot_file() {
     assert_eq!(save(1), [NodeId(2), NodeId(3)]);
     assert_eq!(save(2), [NodeId(2), NodeId(3)], "saving may have delayed it");
     assert_eq!(save(3), [NodeId(2)]);
+}
+
+#[test]
+fn the_data_of_a_checkpoint_stays_until_no_restart_can_load_it() {
+    let mut port = SnapshotPort::new(SnapshotStore::open(MemoryDisk::new()).unwrap(), GROUP);
+    let (release, released) = std::sync::mpsc::channel();
+    let save = |port: &mut SnapshotPort<MemoryDisk>, index, name: &'static str| {
+        let (last, release) = (Position::new(1, index), release.clone());
+        let checkpoint = Checkpoint {
+            content: Box::new(io::Cursor::new(vec![1])),
+            copy_bytes: 0,
+            release: Box::new(move || release.send(name).unwrap()),
+        };
+        let meta = SnapshotMeta { last, membership: Membership::of([NodeId(1)]) };
+        let done = port.save_checkpoint(&meta, b"", checkpoint);
+        assert!(matches!(done, SnapshotDone::Synced { result: Ok(_) }));
+    };
+
+    save(&mut port, 5, "first");
+    save(&mut port, 9, "second");
+    assert_eq!(released.try_iter().count(), 0, "the log still names the first one");
+    save(&mut port, 9, "renewed");
+    assert!(released.try_iter().eq(["second"]));
+    port.remove_older(Position::new(1, 9)).unwrap();
+    assert!(released.try_iter().eq(["first"]));
 }
