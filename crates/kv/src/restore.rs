@@ -129,7 +129,7 @@ fn read_blocks(
 struct Loading {
     state: StoreState,
     records: Records,
-    /// Those of a checkpoint.
+    /// The extents that a checkpoint refers to.
     extents: Vec<Arc<Extent>>,
     /// Set if the values of further records are not copied.
     deferred: Option<Deferred>,

@@ -1,9 +1,9 @@
-//! What an application provides for the [values of a store](crate::value_file).
+//! The file operations that an application provides for the [values of a store](crate::value_file).
 
 use std::io;
 use std::ops::Range;
 
-/// One file. See [`Store::keep_values_in`](crate::Store::keep_values_in).
+/// The value file of a store. See [`Store::keep_values_in`](crate::Store::keep_values_in).
 pub trait ValueStorage: Send + Sync {
     /// Its path, for messages.
     fn name(&self) -> String;

@@ -84,6 +84,8 @@ fn a_damaged_value_is_never_returned_and_is_repaired_after_a_restart() {
     assert!(!read.status.success());
     cluster.process("n2").expect("driftless/values at byte");
     assert_eq!(cluster.process("n2").ended().code(), Some(1));
+    let mark = cluster.files("n2").join("values.suspect").metadata().expect("it was created");
+    assert_eq!(mark.mode() & 0o777, 0o600);
     cluster.running.retain(|(name, _)| name != "n2");
 
     start(&mut cluster, "n2");

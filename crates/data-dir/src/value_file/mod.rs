@@ -201,7 +201,9 @@ impl ValueStorage for ValueFile {
             std::process::exit(1)
         }
 
-        let marked = File::create(self.directory.join(SUSPECT));
+        let mut options = OpenOptions::new();
+        let marked =
+            options.append(true).create(true).mode(0o600).open(self.directory.join(SUSPECT));
         let marked = marked.and_then(|_| File::open(&self.directory)?.sync_all());
         if self.kind == Kind::OfServer {
             log::error!(

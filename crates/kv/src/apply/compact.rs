@@ -18,7 +18,7 @@ use crate::store::{Held, StoreState, Sweep};
 const TRIM_MAX: usize = 64;
 /// Releasing a segment costs as much as checking this many records.
 const FREE_COST: usize = 64;
-/// The same for giving up some of its pages.
+/// Trimming the extent of a segment costs as much as checking this many records.
 const TRIM_PAGES_COST: usize = 16;
 
 /// The versions that are being read, and must not be removed.

@@ -242,7 +242,7 @@ pub struct FileName {
     /// The group of the snapshot.
     pub group: GroupId,
     pub(crate) last: Position,
-    /// What its suffix says.
+    /// The kind of the file, by its suffix.
     pub kind: FileKind,
 }
 

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 /// data alive, so only a transfer that advances counts as its use.
 const COPY_KEPT_US: u64 = 10_000_000;
 
-/// What a checkpoint consists of.
+/// The kind of a checkpoint: a sync of the state machine, or a checkpoint file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CheckpointKind {
     Sync,
