@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 /// The text as one line that cannot control a terminal. The escapes are those of JSON, so compact JSON
 /// keeps its meaning.
 pub fn escape_controls(text: &str) -> Cow<'_, str> {
-    if !text.contains(is_control) {
+    if is_plain_ascii(text) || !text.contains(is_control) {
         return text.into();
     }
     let mut escaped = String::with_capacity(text.len());
@@ -32,9 +32,14 @@ pub fn escape_within_lines(text: &str) -> String {
 /// Bytes in readable form: text as it is, anything else escaped.
 pub fn readable(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
-        Ok(text) if !text.chars().any(char::is_control) => text.to_owned(),
+        Ok(text) if is_plain_ascii(text) || !text.chars().any(char::is_control) => text.to_owned(),
         _ => bytes.escape_ascii().to_string(),
     }
+}
+
+/// It has no early exit, so it checks many bytes at once.
+fn is_plain_ascii(text: &str) -> bool {
+    text.bytes().fold(true, |is_plain, byte| is_plain & (b' '..=b'~').contains(&byte))
 }
 
 /// Besides the control characters, Unicode has separators of lines and paragraphs, and characters that

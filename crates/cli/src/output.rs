@@ -7,6 +7,7 @@ use base64::engine::general_purpose::STANDARD;
 use driftless_api::escape::{escape_controls, escape_within_lines};
 use serde::Serialize;
 use serde_json::{Serializer, Value, json};
+use std::borrow::Cow;
 use std::io::{self, BufWriter, Write};
 
 pub(crate) use driftless_api::escape::readable;
@@ -118,29 +119,63 @@ impl Table {
 
     /// Adds a row.
     pub(crate) fn row<const COLUMNS: usize>(&mut self, cells: [String; COLUMNS]) {
-        self.rows.push(cells.map(|cell| escape_controls(&cell).into_owned()).into());
+        self.rows.push(cells.map(escaped).into());
     }
 
     /// The table as lines, each after `indent`.
     pub(crate) fn render(&self, indent: &str) -> String {
-        let columns = self.rows.iter().map(Vec::len).max().unwrap_or(0);
-        let length = |cell: &String| cell.chars().count();
-        let width = |column: usize| {
-            let lengths = self.rows.iter().filter_map(|row| row.get(column)).map(length);
-            lengths.filter(|length| *length <= COLUMN_WIDTH_MAX).max().unwrap_or(0)
-        };
-        let widths: Vec<usize> = (0..columns).map(width).collect();
-        let mut text = String::new();
-        for row in &self.rows {
-            let mut line = indent.to_owned();
-            for (cell, width) in row.iter().zip(&widths) {
-                line.push_str(cell);
-                line.push_str(&" ".repeat(width.saturating_sub(length(cell)) + 2));
+        let mut widths = Widths::default();
+        self.rows.iter().for_each(|row| widths.fit(row));
+        self.rows.iter().map(|row| widths.line(indent, row)).collect()
+    }
+}
+
+/// Prints a [`Table`] that may be too large to copy. `cells_of` is called twice for each item.
+pub(crate) fn print_table<T, const COLUMNS: usize>(
+    indent: &str,
+    headings: [&str; COLUMNS],
+    items: &[T],
+    cells_of: impl Fn(&T) -> [String; COLUMNS],
+) -> Result<(), Failure> {
+    let rows = || {
+        let rest = items.iter().map(|item| cells_of(item).map(escaped));
+        std::iter::once(headings.map(str::to_owned)).chain(rest)
+    };
+    let mut widths = Widths::default();
+    rows().for_each(|row| widths.fit(&row));
+    print_each(rows(), |row| widths.line(indent, &row).into_bytes())
+}
+
+fn escaped(cell: String) -> String {
+    match escape_controls(&cell) {
+        Cow::Owned(escaped) => escaped,
+        Cow::Borrowed(_) => cell,
+    }
+}
+
+/// The widths of the columns of a table, in characters.
+#[derive(Default)]
+struct Widths(Vec<usize>);
+
+impl Widths {
+    fn fit(&mut self, row: &[String]) {
+        self.0.resize(self.0.len().max(row.len()), 0);
+        for (cell, width) in row.iter().zip(&mut self.0) {
+            let length = cell.chars().count();
+            if length <= COLUMN_WIDTH_MAX {
+                *width = length.max(*width);
             }
-            text.push_str(line.trim_end());
-            text.push('\n');
         }
-        text
+    }
+
+    fn line(&self, indent: &str, row: &[String]) -> String {
+        let mut line = indent.to_owned();
+        for (cell, width) in row.iter().zip(&self.0) {
+            line.push_str(cell);
+            line.extend(std::iter::repeat_n(' ', width.saturating_sub(cell.chars().count()) + 2));
+        }
+        line.truncate(line.trim_end().len());
+        line + "\n"
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::key_requests::{Del, Get};
 use crate::failure::Failure;
-use crate::output::{Table, insert_bytes, print, print_each, readable};
+use crate::output::{insert_bytes, print, print_each, print_table, readable};
 use crate::write_out::is_simple;
 use driftless_api as pb;
 use driftless_api::escape::escape_within_lines;
@@ -23,7 +23,7 @@ pub(super) fn print_get(get: &Get, answer: &pb::RangeResponse) -> Result<(), Fai
     } else if kvs.is_empty() {
         if get.keys.is_one_key() { Ok(()) } else { print("no keys\n") }
     } else {
-        print(&table(kvs).render(""))?;
+        print_keys("", kvs)?;
         let left = answer.count - kvs.len() as i64;
         match answer.more {
             false => Ok(()),
@@ -41,7 +41,10 @@ pub(super) fn print_put(answer: &pb::PutResponse, revision: i64) -> Result<(), F
     print(&format!("stored at revision {revision}\n"))?;
     match answer.prev_kv.as_slice() {
         [] => Ok(()),
-        previous => print(&format!("previous value:\n{}", table(previous).render("  "))),
+        previous => {
+            print("previous value:\n")?;
+            print_keys("  ", previous)
+        }
     }
 }
 
@@ -51,7 +54,7 @@ pub(super) fn print_del(answer: &pb::DeleteRangeResponse, revision: i64) -> Resu
         return print_simple(&answer.prev_kvs);
     }
     print(&format!("{} deleted at revision {revision}\n", answer.deleted))?;
-    if answer.prev_kvs.is_empty() { Ok(()) } else { print(&table(&answer.prev_kvs).render("  ")) }
+    if answer.prev_kvs.is_empty() { Ok(()) } else { print_keys("  ", &answer.prev_kvs) }
 }
 
 /// A line for each key and each value. A program gets their bytes, and a terminal only text.
@@ -132,18 +135,17 @@ pub(super) fn event_line(event: &pb::Event) -> String {
     }
 }
 
-fn table(kvs: &[pb::KeyValue]) -> Table {
-    let mut table = Table::new(["KEY", "VALUE", "CREATE REVISION", "MOD REVISION", "VERSION"]);
-    for kv in kvs {
-        table.row([
+fn print_keys(indent: &str, kvs: &[pb::KeyValue]) -> Result<(), Failure> {
+    let headings = ["KEY", "VALUE", "CREATE REVISION", "MOD REVISION", "VERSION"];
+    print_table(indent, headings, kvs, |kv| {
+        [
             readable(&kv.key),
             readable(&kv.value),
             kv.create_revision.to_string(),
             kv.mod_revision.to_string(),
             kv.version.to_string(),
-        ]);
-    }
-    table
+        ]
+    })
 }
 
 pub(super) fn kv_json(kv: &pb::KeyValue) -> Value {
