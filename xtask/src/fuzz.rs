@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// The programs in `checks/fuzz/src/bin`.
-const TARGETS: [&str; 14] = [
+const TARGETS: [&str; 15] = [
     "http2",
     "hpack",
     "grpc",
@@ -20,6 +20,7 @@ const TARGETS: [&str; 14] = [
     "etcd_database",
     "etcd_wal",
     "backup_log",
+    "store_files",
     "host_metadata",
     "typed",
     "typed_value",

@@ -6,15 +6,15 @@ use crate::supplement::Supplement;
 use crate::{Backup, BackupError, auth};
 use bytes::Bytes;
 use driftless_api as pb;
-use driftless_data_dir::value_file;
+use driftless_data_dir::value_file::Values;
 use driftless_etcd_files::schema::{self, Lease, Member, Meta, RawAuth, SchemaError};
 use driftless_kv::{BuildError, StoreBuilder, Version};
 use prost::Message as _;
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-/// The size of the values that stay in memory. The others are in a temporary file, or stay in the database.
+/// The size of the values that stay in memory. The others are in a value file, or stay in the database.
 pub(crate) const RESIDENT_BYTES_MAX: usize = 8 << 20;
 
 /// The history is compacted when the revisions after the database have this size. So the size of the
@@ -43,38 +43,38 @@ pub(crate) struct Loader {
 }
 
 impl Loader {
-    /// Reads a database. Most values go to a temporary file in `values_directory`.
-    pub(crate) fn new(file: &DatabaseFile, values_directory: &Path) -> Result<Self, BackupError> {
-        Self::read(file, None, values_directory, i64::MAX)
+    /// Reads a database. Most values go to the file `values`.
+    pub(crate) fn new(file: &DatabaseFile, values: &Values) -> Result<Self, BackupError> {
+        Self::read(file, None, values, i64::MAX)
     }
 
     /// Reads a database without a checksum. Its history since the last compaction must be
     /// complete, which reveals most damage except that of values. With `in_place`, its values
-    /// are not copied to the temporary file.
+    /// are not copied to that file.
     pub(crate) fn checked(
         file: &DatabaseFile,
         in_place: Option<DatabaseValues>,
-        values_directory: &Path,
+        values: &Values,
     ) -> Result<Self, BackupError> {
         let checked_after = file.read(Meta::read)?.compact_revision.max(1);
-        Self::read(file, in_place.map(Arc::new).as_ref(), values_directory, checked_after)
+        Self::read(file, in_place.map(Arc::new).as_ref(), values, checked_after)
     }
 
     fn read(
         file: &DatabaseFile,
         in_place: Option<&Arc<DatabaseValues>>,
-        values_directory: &Path,
+        values: &Values,
         checked_after: i64,
     ) -> Result<Self, BackupError> {
         let invalid = |bucket, what| file.damaged(SchemaError::Invalid { bucket, what });
         let mut builder = StoreBuilder::new();
-        builder.keep_values_in(value_file::temporary(values_directory), RESIDENT_BYTES_MAX);
-        builder.leave_values_in(in_place.map(|values| Arc::clone(values) as _));
+        builder.keep_values_in(Arc::clone(values), RESIDENT_BYTES_MAX);
+        builder.leave_values_in(in_place.map(|source| Arc::clone(source) as _));
 
         let mut last = checked_after;
         file.versions(i64::MAX, |version, offset| {
-            if let (Some(values), Some(offset), Some(value)) = (in_place, offset, version.value) {
-                values.push(offset, value.len());
+            if let (Some(source), Some(offset), Some(value)) = (in_place, offset, version.value) {
+                source.push(offset, value.len());
             }
             match version.revision {
                 revision if revision <= checked_after => builder.add_version(version),

@@ -6,7 +6,7 @@ use driftless_api as pb;
 use driftless_etcd_files::schema::Member;
 use driftless_kv::{KeyValue, RangeRequest, Reader, Store};
 
-/// The content of a backup. Its keys are in memory, and most of its values in a temporary file.
+/// The content of a backup. Its keys are in memory, and most of its values in a file.
 #[derive(Debug)]
 pub struct Backup {
     pub(crate) store: Store,

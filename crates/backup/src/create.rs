@@ -2,6 +2,7 @@
 
 use crate::{Backup, BackupError, auth};
 use driftless::NodeId;
+use driftless::internal::FirstState;
 use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
 use driftless::raft::{Index, Membership, Position, Term};
 use driftless_data_dir::data_dir::{PendingRenewal, RestoreTarget, RestoredState, successor_id};
@@ -133,7 +134,8 @@ impl NewCluster {
 
 impl Backup {
     /// Creates the data directory of the member `name`, which starts with the content of this backup.
-    /// All members need the same backup and the same cluster. Reserve `target` before you read the backup.
+    /// All members need the same backup and the same cluster. Reserve `target` before you read the backup,
+    /// and read the values into its file, or else they are copied.
     ///
     /// Returns the member ID, and the checksum of the state, which all members need.
     pub fn create_member(
@@ -149,8 +151,7 @@ impl Backup {
         // A member publishes its client URLs when it has started.
         self.members.clear();
         self.prepare(cluster)?;
-        let checksum =
-            self.store.reader().hash_all().expect("the latest revision is readable").hash;
+        let checksum = self.store.checksum();
         // Members that would renew differently, or not at all as in release 0.1.7, must refuse each other.
         let checksum =
             checksum ^ u64::from(cluster.salt) ^ (1 + u64::from(cluster.renews_revisions));
@@ -230,9 +231,17 @@ impl Backup {
             let removed = self.removed.iter().map(|id| NodeId(*id));
             target.restoring.keep_removed(removed.filter(|id| !membership.contains(*id)).collect());
         }
-        let store = if membership.is_witness(id) { &mut Store::new() } else { &mut self.store };
+
+        if membership.is_witness(id) {
+            // The backup may have been read into the file of this member.
+            self.store = Store::new();
+            target.values.truncate(0);
+            let path = target.directory().to_owned();
+            target.values.sync().map_err(|error| BackupError::Write { path, error })?;
+        }
+        let first = FirstState::Checkpoint(self.store.checkpoint_in(&target.values));
         (target.restoring)
-            .complete((*cluster_id).into(), id, membership, &addresses, store, checksum)
+            .complete((*cluster_id).into(), id, membership, &addresses, first, checksum)
             .map_err(BackupError::Create)
     }
 

@@ -17,7 +17,7 @@ use tonic::Status;
 
 const WHAT: &str = "snapshot save";
 
-/// How long a member may take for the next part. It reads all data before it sends the first one.
+/// How long a member may take for the next part. It reads all keys before it sends the first one.
 const PART_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The result of [`save_snapshot`].

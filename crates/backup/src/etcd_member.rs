@@ -7,6 +7,7 @@ use crate::replay::replay;
 use crate::replay_members::replay_members;
 use crate::{Backup, BackupError};
 use driftless_data_dir::Url;
+use driftless_data_dir::value_file::Values;
 use driftless_etcd_files::schema::{self, Member, Meta};
 use driftless_etcd_files::wal::{self, Wal};
 use driftless_kv::StoreBuilder;
@@ -216,22 +217,18 @@ impl EtcdMember {
         Ok(())
     }
 
-    /// The state after the last entry. Most values go to a temporary file in `values_directory`. With
+    /// The state after the last entry. Most values go to `values`. With
     /// `renews_leases`, each lease has its whole TTL, even if etcd has recorded less.
-    pub fn load(
-        &self,
-        values_directory: &Path,
-        renews_leases: bool,
-    ) -> Result<Backup, BackupError> {
-        self.replay_log(Loader::checked(&self.database, None, values_directory)?, renews_leases)
+    pub fn load(&self, values: &Values, renews_leases: bool) -> Result<Backup, BackupError> {
+        self.replay_log(Loader::checked(&self.database, None, values)?, renews_leases)
     }
 
     /// Loads the state for a takeover, in which leases have their whole TTL again. The values stay in etcd's
     /// database. So keep this `EtcdMember`, which locks etcd out, for as long as the `Backup` is read.
-    pub fn load_in_place(&self, values_directory: &Path) -> Result<Backup, BackupError> {
+    pub fn load_in_place(&self, values: &Values) -> Result<Backup, BackupError> {
         assert!(!self.is_in_use, "etcd is stopped");
-        let values = DatabaseValues::new(self.database.file(), Arc::clone(&self.folder));
-        self.replay_log(Loader::checked(&self.database, Some(values), values_directory)?, true)
+        let in_place = DatabaseValues::new(self.database.file(), Arc::clone(&self.folder));
+        self.replay_log(Loader::checked(&self.database, Some(in_place), values)?, true)
     }
 
     fn replay_log(&self, mut loader: Loader, renews_leases: bool) -> Result<Backup, BackupError> {

@@ -5,13 +5,14 @@ use crate::database::DatabaseFile;
 use crate::{Backup, BackupError, EtcdMember};
 use bytes::Bytes;
 use driftless::machine::StateMachine as _;
-use driftless_data_dir::value_file;
+use driftless_data_dir::value_file::{self, Values};
 use driftless_kv::Store;
 use driftless_kv::auth::AuthTable;
 use std::env::temp_dir;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// How to read a backup.
 #[derive(Clone, Debug, Default)]
@@ -28,21 +29,21 @@ pub struct LoadOptions {
 impl Backup {
     /// Reads a snapshot file.
     pub fn of_snapshot(path: &Path, options: &LoadOptions) -> Result<Self, BackupError> {
-        Self::of_snapshot_in(path, options, &temp_dir())
+        Self::of_snapshot_in(path, options, &value_file::temporary(&temp_dir()))
     }
 
-    /// Reads a snapshot file, with the temporary file in `values_directory`.
+    /// Reads a snapshot file, and writes most values to `values`.
     pub fn of_snapshot_in(
         path: &Path,
         options: &LoadOptions,
-        values_directory: &Path,
+        values: &Values,
     ) -> Result<Self, BackupError> {
         if options.bump_revision == 0
-            && let Some(backup) = Self::of_differing_state(path, values_directory)?
+            && let Some(backup) = Self::of_differing_state(path, values)?
         {
             return Ok(backup);
         }
-        let load = |file| Loader::new(&file, values_directory);
+        let load = |file| Loader::new(&file, values);
         let loader = if options.skip_hash_check {
             load(DatabaseFile::unverified(path)?)
         } else {
@@ -52,14 +53,14 @@ impl Backup {
     }
 
     /// Reads the file in which a member has kept a state that differed. `None` for other files.
-    fn of_differing_state(path: &Path, values: &Path) -> Result<Option<Self>, BackupError> {
+    fn of_differing_state(path: &Path, values: &Values) -> Result<Option<Self>, BackupError> {
         let failed = |error| BackupError::Io { path: path.to_owned(), error };
         let mut file = BufReader::new(File::open(path).map_err(failed)?);
         if !file.fill_buf().map_err(failed)?.starts_with(Store::SNAPSHOT_MAGIC) {
             return Ok(None);
         }
         let mut store = Store::new();
-        store.keep_values_in(value_file::temporary(values), RESIDENT_BYTES_MAX);
+        store.keep_values_in(Arc::clone(values), RESIDENT_BYTES_MAX);
         store.restore(&mut file).map_err(|error| failed(io::Error::other(error)))?;
         Ok(Some(Self {
             store,
@@ -84,11 +85,11 @@ impl Backup {
 
     /// Reads the data directory of a stopped etcd: its database, and the entries of the write-ahead log
     /// that the database does not contain.
-    /// The temporary file is in `values_directory`.
+    /// Most values go to `values`.
     pub fn of_data_directory(
         directory: &Path,
         options: &LoadOptions,
-        values_directory: &Path,
+        values: &Values,
     ) -> Result<Self, BackupError> {
         let member = directory.join("member");
         let log = options.wal_directory.clone().unwrap_or_else(|| member.join("wal"));
@@ -104,6 +105,6 @@ impl Backup {
                 return Err(BackupError::Io { path, error });
             }
         }
-        EtcdMember::open(&member.join("snap"), &log)?.load(values_directory, false)
+        EtcdMember::open(&member.join("snap"), &log)?.load(values, false)
     }
 }

@@ -20,7 +20,7 @@ const PART_BYTES: usize = 512 << 10;
 /// The number of reads of the history in a step of the plan. Each takes less than a millisecond.
 const PLAN_READS: usize = 64;
 
-/// Reads the whole content once, to determine the layout of the database. It works in steps, so that
+/// Reads all keys once, to determine the layout of the database. It works in steps, so that
 /// the work ends when the client leaves.
 pub struct SnapshotPlan {
     history: History,
@@ -103,7 +103,7 @@ impl SnapshotPlan {
         };
         let (mut has_more, mut reads) = (true, 0);
         while has_more && reads < PLAN_READS {
-            has_more = self.history.read(&mut plan)?;
+            has_more = self.history.read_sizes(&mut plan)?;
             reads += 1;
         }
         planned?;

@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use driftless::machine::{AppliedPosition, Batch, StateMachine as _};
 use driftless_api as pb;
+use driftless_data_dir::value_file;
 use driftless_etcd_files::bbolt::Database;
 use driftless_etcd_files::schema::{self, Lease, RawAuth};
 use driftless_etcd_files::wal::LogEntry;
@@ -368,7 +369,8 @@ fn values_that_stay_in_the_database_are_those_of_the_original_store() {
         // No temporary file can be created in this directory.
         let database = DatabaseFile::unverified(file.path()).unwrap();
         let in_place = Some(DatabaseValues::new(database.file(), database.file()));
-        let loader = Loader::checked(&database, in_place, file.path()).unwrap();
+        let loader =
+            Loader::checked(&database, in_place, &value_file::temporary(file.path())).unwrap();
         let mut loaded = loader.finish(0).unwrap();
         assert!(loaded.snapshot_bytes() > 2 * RESIDENT_BYTES_MAX as u64, "seed {seed}");
         assert!(loaded.reader().resident_value_bytes() <= RESIDENT_BYTES_MAX as u64, "seed {seed}");

@@ -117,15 +117,6 @@ impl StoppedMember {
         Ok(())
     }
 
-    /// Copies the values of a whole snapshot to the value file, as far as the disk has space. This is for a caller
-    /// that reads them in another order, because each read of the snapshot verifies a whole block.
-    pub fn load_values(&self) {
-        let reader = self.store.reader();
-        while reader.resident_value_bytes() <= RESIDENT_BYTES_MAX as u64 && reader.load_values() {
-            while reader.transfer_values() {}
-        }
-    }
-
     /// The command in an entry. It has no effect if it repeats an earlier one.
     pub fn command_in(entry: &Entry) -> Option<Command> {
         Command::decode_with_caller(&command_in(entry)?).ok().map(|(command, _)| command)

@@ -222,6 +222,7 @@ pub mod internal {
     pub use crate::storage::second_cluster::keep_cluster;
     pub use crate::storage::whole_file::write_durably;
     pub use crate::system::bind_unix;
+    pub use driftless_node::FirstState;
     pub use driftless_node::Wait;
     pub use driftless_node::codec::frame::HelloRefusal;
     pub use driftless_node::{FrameFault, LinkId};

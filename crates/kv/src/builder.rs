@@ -3,13 +3,13 @@
 use crate::apply::Pinned;
 use crate::auth::AuthTable;
 use crate::eviction::Eviction;
-use crate::history::Version;
 use crate::machine::Store;
 use crate::store::arena::{Moved, SEGMENT_BYTES, Transfer};
 use crate::store::record::{REVISION_MAX, Record};
 use crate::store::value::Value;
 use crate::store::{At, StoreState};
 use crate::value_storage::{StoredValues, ValueStorage};
+use crate::version::Version;
 use driftless_machine::StateMachine as _;
 use std::fmt;
 use std::sync::Arc;
@@ -73,7 +73,8 @@ impl StoreBuilder {
         self.eviction = Some(Eviction::new(storage, SEGMENT_BYTES, resident_bytes_max));
     }
 
-    /// From now on, evicted values are not written, but read from `source`. Such a store has no checkpoints.
+    /// From now on, evicted values are not written, but read from `source`. A checkpoint of such a store needs
+    /// [another file](Store::checkpoint_in).
     pub fn leave_values_in(&mut self, source: Option<Arc<dyn ValueSource>>) {
         self.source = source;
     }

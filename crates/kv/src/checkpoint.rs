@@ -113,6 +113,8 @@ impl FrozenSegments {
 
     /// `None` if the checkpoint does not need the segment.
     fn encode(&self, (number, kind): (u32, Kind), out: &mut Vec<u8>) -> io::Result<Option<u64>> {
+        let file = &self.hold.file;
+        let is_own_file = self.shared.eviction.get().is_some_and(|it| Arc::ptr_eq(&it.file, file));
         loop {
             let state = self.shared.state.read();
             self.horizon_pin.check()?;
@@ -120,17 +122,25 @@ impl FrozenSegments {
             if !arena.has_records(number, self.revision) {
                 return Ok(None);
             }
-            let Some(transfer) = arena.transfer_to_file(number) else {
-                let (records, extent) = arena.encode_segment((number, kind), self.revision, out);
-                self.hold.extents.lock().extend(extent);
-                return Ok(Some(records));
-            };
 
-            drop(state);
-            let moved = transfer.execute(&self.hold.file)?;
-            self.shared.complete_transfer(transfer, moved);
-            // Values that come from a snapshot must not collect in memory.
-            self.hold.file.storage.request_transfer();
+            if is_own_file && let Some(transfer) = arena.transfer_to_file(number) {
+                drop(state);
+                let moved = transfer.execute(file)?;
+                self.shared.complete_transfer(transfer, moved);
+                // The thread for values syncs them meanwhile.
+                file.storage.request_transfer();
+                continue;
+            }
+
+            let extent = if is_own_file {
+                arena.extent(number)
+            } else {
+                Some(arena.copy_values(number, file)?)
+            };
+            let records =
+                arena.encode_segment((number, kind), extent.as_deref(), self.revision, out);
+            self.hold.extents.lock().extend(extent);
+            return Ok(Some(records));
         }
     }
 }

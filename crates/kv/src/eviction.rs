@@ -41,9 +41,11 @@ impl Eviction {
         }
     }
 
-    /// How many bytes of the values in a snapshot are loaded with their keys.
-    pub(crate) fn immediate_bytes(&self) -> usize {
-        self.resident_bytes_max.min(4 << 20)
+    /// The store has a state. So a checkpoint with suspect values was verified, or is not needed.
+    pub(crate) fn note_state(&self) {
+        if !self.has_state.swap(true, Relaxed) {
+            self.file.storage.clear_suspicion();
+        }
     }
 
     /// Notifies the application if values must move.

@@ -13,7 +13,8 @@ use crate::shared::{Pin, Shared};
 use crate::store::StoreState;
 use crate::store::arena::{Cursor, Location};
 use crate::store::record::Record;
-use crate::store::value::Value;
+use crate::store::value::ValueBuffer;
+use crate::version::{Version, visit_record};
 use std::fmt;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -24,32 +25,6 @@ const STEP_BYTES: usize = 128 << 10;
 /// The number of older versions that a scan finds. Each takes 24 bytes, and a scan needs up to twice as
 /// many.
 const SCAN_VERSIONS: usize = 1 << 20;
-
-/// A version of a key, or its deletion.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Version<'a> {
-    /// The revision that wrote it.
-    pub revision: i64,
-    /// Its position within the writes of that revision, from 0.
-    pub sub_revision: i64,
-    /// The key.
-    pub key: &'a [u8],
-    /// The value; `None` for a deletion.
-    pub value: Option<&'a [u8]>,
-    /// The revision that created the key; 0 for a deletion.
-    pub create_revision: i64,
-    /// The number of the version since then, from 1; 0 for a deletion.
-    pub version: i64,
-    /// The attached lease; 0: none.
-    pub lease: i64,
-}
-
-fn visit_record(record: Record<'_>, visit: &mut dyn FnMut(Version<'_>)) {
-    let Record { main, sub, create_revision, version, lease, key, value } = record;
-    let value = value.map(Value::load);
-    let (revision, sub_revision, value) = (main, sub, value.as_deref());
-    visit(Version { revision, sub_revision, key, value, create_revision, version, lease });
-}
 
 /// The state was replaced by a restored snapshot. Begin again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -69,6 +44,8 @@ pub struct History {
     auth: Arc<AuthTable>,
     scan: Scan,
     next: Next,
+    /// The records of the current step.
+    step: ValueBuffer,
 }
 
 /// The next step.
@@ -140,6 +117,7 @@ impl Reader {
             auth,
             scan,
             next,
+            step: ValueBuffer::default(),
         }
     }
 }
@@ -182,10 +160,20 @@ impl History {
         }
     }
 
-    /// Calls `visit` with the next versions, in order. Returns false after the last one. No command is
-    /// applied during a call, so `visit` should be fast.
+    /// Calls `visit` with the next versions, in order. Returns false after the last one. Commands are applied while it
+    /// waits for the value file.
     pub fn read(&mut self, visit: &mut dyn FnMut(Version<'_>)) -> Result<bool, StateReplaced> {
         self.read_with(visit, SCAN_VERSIONS)
+    }
+
+    /// Like [`Self::read`], but only the length of each value is correct. It does not read the value file.
+    pub fn read_sizes(
+        &mut self,
+        visit: &mut dyn FnMut(Version<'_>),
+    ) -> Result<bool, StateReplaced> {
+        let has_more = self.collect(SCAN_VERSIONS)?;
+        Record::all_in(self.step.bytes_mut()).for_each(|record| visit_record(record, visit));
+        Ok(has_more)
     }
 
     fn read_with(
@@ -193,6 +181,14 @@ impl History {
         visit: &mut dyn FnMut(Version<'_>),
         scan_versions: usize,
     ) -> Result<bool, StateReplaced> {
+        let has_more = self.collect(scan_versions)?;
+        Record::all_in(self.step.load()).for_each(|record| visit_record(record, visit));
+        Ok(has_more)
+    }
+
+    /// Takes the next step under the lock. Returns whether another one follows.
+    fn collect(&mut self, scan_versions: usize) -> Result<bool, StateReplaced> {
+        self.step.clear();
         let shared = Arc::clone(&self.shared);
         let state = shared.state.read();
         if self.pin.is_outdated() {
@@ -202,9 +198,9 @@ impl History {
             // The first write has revision 2.
             Next::Scan(_) if self.compact_revision <= 2 => Next::SeekLog,
             Next::Scan(from) => self.scan(&state, &from, scan_versions),
-            Next::Scanned(from) => self.scanned(&state, from, visit),
+            Next::Scanned(from) => self.scanned(&state, from),
             Next::SeekLog => Next::Log(state.versioned.arena.seek(self.compact_revision)),
-            Next::Log(cursor) => self.log(&state, cursor, visit),
+            Next::Log(cursor) => self.log(&state, cursor),
             Next::End => Next::End,
         };
         Ok(!matches!(self.next, Next::End))
@@ -240,12 +236,7 @@ impl History {
         Next::Scanned(0)
     }
 
-    fn scanned(
-        &mut self,
-        state: &StoreState,
-        from: usize,
-        visit: &mut dyn FnMut(Version<'_>),
-    ) -> Next {
+    fn scanned(&mut self, state: &StoreState, from: usize) -> Next {
         let mut bytes = 0;
         for (n, (.., location)) in self.scan.found.iter().enumerate().skip(from) {
             if bytes >= STEP_BYTES || n - from == STEP_KEYS {
@@ -253,7 +244,7 @@ impl History {
             }
             let record = state.versioned.arena.record(*location);
             bytes += record.payload_bytes();
-            visit_record(record, visit);
+            record.encode(&mut self.step);
         }
         match (self.scan.until, self.scan.found.last()) {
             (Some(_), Some(last)) => {
@@ -264,12 +255,7 @@ impl History {
         }
     }
 
-    fn log(
-        &mut self,
-        state: &StoreState,
-        mut cursor: Cursor,
-        visit: &mut dyn FnMut(Version<'_>),
-    ) -> Next {
+    fn log(&mut self, state: &StoreState, mut cursor: Cursor) -> Next {
         let (mut bytes, mut records) = (0, 0);
         while let Some((_, record, next)) = state.versioned.arena.log_record(cursor)
             && record.main <= self.revision
@@ -279,7 +265,7 @@ impl History {
             }
             bytes += record.payload_bytes();
             records += 1;
-            visit_record(record, visit);
+            record.encode(&mut self.step);
             cursor = next;
         }
         Next::End

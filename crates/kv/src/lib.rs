@@ -41,6 +41,7 @@
 //! | `permissions.rs` | the check of every command and every read of keys |
 //! | `value_file/`, `eviction.rs` | the file with the values, and which of them stay in memory |
 //! | `snapshot.rs`, `checkpoint.rs` | the state with its values, and with references to that file |
+//! | `conversion.rs` | a received snapshot becomes a checkpoint |
 //! | `store/index/counts.rs` | the number of keys in a range, at any revision |
 //! | `lease/lessor.rs` | the lessor, which decides for a leader when leases end |
 //! | `lease/queues.rs` | the order of the waiters of a lock |
@@ -53,8 +54,10 @@ pub mod auth;
 mod builder;
 pub mod check;
 mod checkpoint;
+mod checksum;
 mod command;
 mod command_bytes;
+mod conversion;
 mod cost;
 mod encoding;
 mod eviction;
@@ -81,6 +84,7 @@ mod store;
 mod unloaded;
 mod value_file;
 mod value_storage;
+mod version;
 mod watch;
 
 pub use command::{
@@ -104,11 +108,12 @@ pub use watch::{Compacted, Events, Follower, RevisionEvents, RevisionParts};
 pub use {
     alarm::{Alarm, AlarmKind},
     builder::{BuildError, StoreBuilder, ValueSource},
-    history::{History, StateReplaced, Version},
+    history::{History, StateReplaced},
     operations::Operations,
     point::{KeyValueRef, PointResponse},
     range_parts::{RangePart, RangeParts},
     reader::ValueFileSize,
     unloaded::Unloaded,
     value_storage::{StoredValues, ValueStorage},
+    version::Version,
 };

@@ -4,19 +4,21 @@ use crate::apply::{Decoded, apply};
 use crate::auth::TokenKey;
 use crate::checkpoint::{CHECKPOINT_VERSION, Hold};
 use crate::command::Command;
+use crate::conversion::SnapshotConverter;
 use crate::cost::{self, Budget};
 use crate::eviction::Eviction;
 use crate::reader::Reader;
-use crate::restore::{load_checkpoint, restore, restore_file};
+use crate::restore::{load_checkpoint, restore};
 use crate::shared::{LOCK_TIMEOUT, RevisionHook, Shared};
 use crate::snapshot::FrozenState;
 use crate::store::StoreState;
-use crate::store::arena::SEGMENT_BYTES;
+use crate::store::arena::{SEGMENT_BYTES, page_bytes};
+use crate::value_file::ValueFile;
 use crate::value_storage::ValueStorage;
 use bytes::Bytes;
 use driftless_machine::{
-    Batch, Checkpoint, CheckpointFiles, Durable, Forkable, Release, RestoreError, Snapshot,
-    SnapshotFile, StateMachine,
+    Batch, Checkpoint, CheckpointFiles, Converter, Durable, Forkable, Release, RestoreError,
+    Snapshot, StateMachine,
 };
 use parking_lot::RwLockWriteGuard;
 use std::fmt;
@@ -112,10 +114,27 @@ impl Store {
             .get_or_init(|| Eviction::new(storage, segment_bytes, resident_bytes_max));
     }
 
+    /// A checkpoint for a new member whose value file is `storage`. If the store keeps its values elsewhere, `storage` must
+    /// be empty, and gets a copy of them. Only for a store that is not replicated yet.
+    pub fn checkpoint_in(&mut self, storage: &Arc<dyn ValueStorage>) -> Checkpoint {
+        let own = self.shared.eviction.get().map(|eviction| Arc::clone(&eviction.file));
+        let file = own.filter(|own| Arc::ptr_eq(&own.storage, storage)).unwrap_or_else(|| {
+            Arc::new(ValueFile::new(Arc::clone(storage), page_bytes(self.shared.segment_bytes)))
+        });
+        self.freeze_for(&file)
+    }
+
+    fn freeze_for(&self, file: &Arc<ValueFile>) -> Checkpoint {
+        let hold = Hold::new(file, Vec::new());
+        let content = Box::new(FrozenState::new(Arc::clone(&self.shared), Some(Arc::clone(&hold))));
+        let copy_bytes = self.shared.state.read().versioned.arena.bytes().1 as u64;
+        Checkpoint { content, copy_bytes, release: hold.into_release() }
+    }
+
     /// Notes that the store has a state, and the size of its next snapshot or checkpoint.
     fn note_state(&self, state: &StoreState) {
         let (arena, eviction) = (&state.versioned.arena, self.shared.eviction.get());
-        eviction.inspect(|eviction| eviction.has_state.store(true, Ordering::Relaxed));
+        eviction.inspect(|eviction| eviction.note_state());
         let has_checkpoints = eviction.is_some_and(|it| it.has_checkpoints.load(Ordering::Relaxed));
         let bytes = if has_checkpoints { arena.checkpoint_bytes() } else { arena.bytes().1 };
         self.saved_bytes.store(bytes as u64, Ordering::Relaxed);
@@ -309,14 +328,6 @@ impl StateMachine for Store {
         Ok(())
     }
 
-    fn restore_file(&mut self, mut file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
-        let eviction = self.shared.eviction.get().filter(|it| it.file.storage.loads_later());
-        let Some(eviction) = eviction else { return self.restore(&mut file) };
-        self.replace_state(restore_file(file, self.shared.segment_bytes, eviction)?);
-        eviction.file.storage.request_load();
-        Ok(())
-    }
-
     fn checkpoint_files(&mut self) -> Option<&mut dyn CheckpointFiles> {
         self.shared.eviction.get().is_some().then_some(self)
     }
@@ -328,12 +339,10 @@ impl CheckpointFiles for Store {
     }
 
     fn freeze(&mut self) -> Checkpoint {
-        let hold = Hold::new(&self.eviction().file, Vec::new());
-        let content = Box::new(FrozenState::new(Arc::clone(&self.shared), Some(Arc::clone(&hold))));
-        let copy_bytes = self.shared.state.read().versioned.arena.bytes().1 as u64;
-        self.eviction().copy_bytes.store(copy_bytes, Ordering::Relaxed);
+        let checkpoint = self.freeze_for(&self.eviction().file);
+        self.eviction().copy_bytes.store(checkpoint.copy_bytes, Ordering::Relaxed);
         self.eviction().is_in_checkpoint.store(true, Ordering::Relaxed);
-        Checkpoint { content, copy_bytes, release: hold.into_release() }
+        checkpoint
     }
 
     fn freeze_copy(&mut self) -> Box<dyn Forkable> {
@@ -344,7 +353,13 @@ impl CheckpointFiles for Store {
         let (state, hold) = load_checkpoint(file, self.shared.segment_bytes, self.eviction())?;
         self.use_version(CHECKPOINT_VERSION);
         self.replace_state(state);
+        self.eviction().copy_bytes.store(u64::MAX, Ordering::Relaxed);
         self.eviction().is_in_checkpoint.store(true, Ordering::Relaxed);
         Ok(hold.into_release())
+    }
+
+    fn converter(&self) -> Arc<dyn Converter> {
+        let file = Arc::clone(&self.eviction().file);
+        Arc::new(SnapshotConverter { file, segment_bytes: self.shared.segment_bytes })
     }
 }

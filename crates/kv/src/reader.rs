@@ -6,6 +6,7 @@ mod hash;
 mod leases;
 mod previous;
 
+pub(crate) use hash::Hashing;
 pub use hash::StateHash;
 
 pub use eviction::ValueFileSize;

@@ -1,7 +1,6 @@
 //! Reads [snapshots](crate::snapshot) and [checkpoints](crate::checkpoint).
 
-mod blocks;
-mod deferred;
+pub(crate) mod blocks;
 
 use crate::alarm::Alarm;
 use crate::auth::AuthTable;
@@ -24,9 +23,7 @@ use crate::store::value::Value;
 use crate::value_file::{Extent, ValueFile};
 use blocks::Blocks;
 use bytes::Bytes;
-use deferred::{Deferred, Source};
-use driftless_machine::{RestoreError, SnapshotFile};
-use parking_lot::Mutex;
+use driftless_machine::RestoreError;
 use std::io::Read;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -40,29 +37,7 @@ pub(crate) fn restore(
     let loading = read_blocks(input, segment_bytes, None, |loading| {
         eviction = eviction.filter(|eviction| eviction.evict_now(&mut loading.state));
     });
-    loading?.finish()
-}
-
-/// Reads a snapshot like [`restore`], but most values of a large snapshot are [`deferred`].
-pub(crate) fn restore_file(
-    mut file: Box<dyn SnapshotFile>,
-    segment_bytes: usize,
-    eviction: &Eviction,
-) -> Result<StoreState, RestoreError> {
-    let start = file.stream_position()?;
-    let mut loading = read_blocks(&mut file, segment_bytes, None, |loading| {
-        let arena = &mut loading.state.versioned.arena;
-        if loading.deferred.is_none() && arena.resident_bytes() >= eviction.immediate_bytes() {
-            arena.close_open_segments();
-            loading.deferred = Some(Deferred::default());
-        }
-    })?;
-    if let Some(deferred) = loading.deferred.take() {
-        let source =
-            Source { file: Mutex::new(file), start, storage: Arc::clone(&eviction.file.storage) };
-        deferred.attach(&mut loading.state.versioned.arena, source);
-    }
-    loading.finish()
+    Ok(loading?.state)
 }
 
 /// Reads a checkpoint, and begins to use the value file. Returns the state, and the extents that the checkpoint refers to.
@@ -71,9 +46,7 @@ pub(crate) fn load_checkpoint(
     segment_bytes: usize,
     Eviction { file, resident_bytes_max, .. }: &Eviction,
 ) -> Result<(StoreState, Arc<Hold>), RestoreError> {
-    let mut loading = read_blocks(input, segment_bytes, Some(file), |_| {})?;
-    let extents = std::mem::take(&mut loading.extents);
-    let mut state = loading.finish()?;
+    let Loading { mut state, extents, .. } = read_blocks(input, segment_bytes, Some(file), |_| {})?;
 
     state.versioned.arena.end_loading(*resident_bytes_max, file.storage.is_suspect())?;
     file.open(&extents)?;
@@ -87,9 +60,9 @@ fn read_blocks(
     file: Option<&Arc<ValueFile>>,
     mut before_block: impl FnMut(&mut Loading),
 ) -> Result<Loading, RestoreError> {
-    let mut blocks = Blocks::new(input);
-    let version = blocks.start()?;
-    if blocks.next()? != META {
+    let mut blocks = Blocks::new();
+    let version = blocks.start(input)?;
+    if blocks.next(input)? != META {
         return Err(blocks.damaged("the first block does not contain the revision"));
     }
     let mut loading = Loading::begin(blocks.payload(), version, segment_bytes)
@@ -97,7 +70,7 @@ fn read_blocks(
     loading.records.is_checkpoint = file.is_some();
     let mut last = 0;
     loop {
-        let kind = blocks.next()?;
+        let kind = blocks.next(input)?;
         let Some(at) = position(kind) else {
             return Err(blocks.damaged("a block has an unknown kind"));
         };
@@ -106,7 +79,6 @@ fn read_blocks(
         }
         last = at;
         before_block(&mut loading);
-        loading.offset = blocks.payload_offset();
         let loaded = match (kind, file) {
             (LEASES, _) => loading.load_leases(blocks.payload()),
             (AUTH, _) => loading.load_auth(blocks.payload()),
@@ -116,7 +88,8 @@ fn read_blocks(
             (SEGMENT, Some(file)) => loading.load_segment(blocks.payload(), file),
             (END, _) => {
                 loading.end(blocks.payload()).map_err(|what| blocks.damaged(what))?;
-                blocks.end()?;
+                blocks.end(input)?;
+                loading.index_keys().map_err(|what| blocks.damaged(what))?;
                 return Ok(loading);
             }
             _ => Err("a block is repeated, or belongs to another kind of file"),
@@ -131,10 +104,6 @@ struct Loading {
     records: Records,
     /// The extents that a checkpoint refers to.
     extents: Vec<Arc<Extent>>,
-    /// Set if the values of further records are not copied.
-    deferred: Option<Deferred>,
-    /// The position of the next record in the snapshot.
-    offset: u64,
     /// The number of leases in the snapshot.
     leases: u64,
     /// Whether users and roles are missing.
@@ -237,16 +206,7 @@ impl Loading {
             has_attached: false,
             last: (1, 0),
         };
-        Ok(Self {
-            state,
-            records,
-            extents: Vec::new(),
-            deferred: None,
-            offset: 0,
-            leases,
-            needs_auth,
-            needs_standby,
-        })
+        Ok(Self { state, records, extents: Vec::new(), leases, needs_auth, needs_standby })
     }
 
     fn load_leases(&mut self, payload: &[u8]) -> Result<(), &'static str> {
@@ -291,13 +251,8 @@ impl Loading {
             (encoded, rest) = rest.split_at(size);
             self.records.check(kind, &record)?;
             let (head, value) = encoded.split_at(size - record.value.map_or(0, Value::len));
-            let (arena, end) = (&mut self.state.versioned.arena, self.offset + size as u64);
-            let copied = if self.deferred.is_some() { &[] } else { value };
-            let location = arena.append_encoded(kind, record.main, head, copied, value.len());
-            if let Some(deferred) = &mut self.deferred {
-                deferred.push(location.segment(), self.offset..end, value.len());
-            }
-            self.offset = end;
+            let location =
+                self.state.versioned.arena.append_encoded(kind, record.main, head, value);
             self.records.push(&record, location);
         }
         Ok(())
@@ -338,11 +293,6 @@ impl Loading {
             return Err("a key is attached to a missing lease");
         }
         result
-    }
-
-    fn finish(mut self) -> Result<StoreState, RestoreError> {
-        self.index_keys().map_err(|what| RestoreError::Damaged { offset: self.offset, what })?;
-        Ok(self.state)
     }
 
     fn end(&self, payload: &[u8]) -> Result<(), &'static str> {

@@ -124,8 +124,6 @@ impl Shared {
     }
 
     pub(crate) fn complete_transfer(&self, transfer: Transfer, moved: Moved) {
-        // Outlives the lock: it may be the last user of a removed snapshot, which takes long to close.
-        let _source = transfer.source();
         self.write_patiently().versioned.arena.complete_transfer(transfer, moved);
     }
 

@@ -57,6 +57,8 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub(crate) const MAGIC: [u8; 8] = *b"DRIFTLKV";
+/// The length of the magic number and the version.
+pub(crate) const START_BYTES: usize = MAGIC.len() + size_of::<u32>();
 pub(crate) const VERSION: u32 = 5;
 pub(crate) const VERSION_WITHOUT_ALARMS: u32 = 4;
 pub(crate) const VERSION_WITHOUT_STANDBY: u32 = 3;
@@ -336,12 +338,8 @@ impl FrozenState {
         if block.is_empty() {
             return;
         }
-        let length = (block.len() as u64).to_le_bytes();
-        let checksum = checksum(self.blocks, kind, length, block);
-        self.ready.push(kind);
-        self.ready.extend_from_slice(&length);
-        self.ready.extend_from_slice(&checksum.to_le_bytes());
-        self.ready.append(block);
+        put_block(&mut self.ready, self.blocks, kind, block);
+        block.clear();
         self.blocks += 1;
     }
 }
@@ -377,6 +375,15 @@ impl Forkable for FrozenState {
     fn fork(&self) -> Box<dyn Forkable> {
         Box::new(self.clone())
     }
+}
+
+/// Appends the block with this number to `out`.
+pub(crate) fn put_block(out: &mut Vec<u8>, number: u64, kind: u8, payload: &[u8]) {
+    let length = (payload.len() as u64).to_le_bytes();
+    out.push(kind);
+    out.extend_from_slice(&length);
+    out.extend_from_slice(&checksum(number, kind, length, payload).to_le_bytes());
+    out.extend_from_slice(payload);
 }
 
 /// The checksum of a block.

@@ -37,15 +37,6 @@ pub trait ValueStorage: Send + Sync {
     /// [`sweep`](crate::Reader::sweep) have moved them.
     fn request_transfer(&self);
 
-    /// Whether the values of a snapshot may stay in its file at first. The application must then serve [`Self::request_load`].
-    fn loads_later(&self) -> bool {
-        false
-    }
-
-    /// Asks the application to call [`load_values`](crate::Reader::load_values) on another thread soon.
-    /// Must not block.
-    fn request_load(&self) {}
-
     /// Ends the process, because a value cannot be read: a command must have the same result on all members. The
     /// next process should find the file [suspect](Self::is_suspect).
     fn value_lost(&self, error: io::Error) -> !;

@@ -1,10 +1,11 @@
 //! Checkpoint files: snapshots that refer to data in the state machine's own files, instead of containing it.
 //!
 //! The member stores, loads and removes such a file like any snapshot, but never sends it. For a follower, it encodes a
-//! whole snapshot while it sends it.
+//! whole snapshot while it sends it. The follower converts that to a checkpoint file while it receives it.
 
 use crate::{RestoreError, Snapshot};
-use std::io::Read;
+use std::io::{self, Read};
+use std::sync::Arc;
 
 /// A state machine that can write checkpoint files.
 pub trait CheckpointFiles {
@@ -17,8 +18,26 @@ pub trait CheckpointFiles {
     /// Freezes the state like [`StateMachine::snapshot`](crate::StateMachine::snapshot), for followers. This call must not wait.
     fn freeze_copy(&mut self) -> Box<dyn Forkable>;
 
-    /// Loads a checkpoint file, before any batch. It changes nothing if it fails.
+    /// Loads a checkpoint file before any batch, or the result of a [`Conversion`] once. It changes nothing if it fails.
     fn load(&mut self, file: &mut dyn Read) -> Result<Release, RestoreError>;
+
+    /// The member uses it only after it has tried to load its newest file, whose data could be overwritten otherwise.
+    fn converter(&self) -> Arc<dyn Converter>;
+}
+
+/// Converts snapshots to checkpoint files on any thread. The state does not change before such a file is loaded.
+pub trait Converter: Send + Sync {
+    /// `agreed` is the version of the state machine as of the snapshot. `None` if that version needs whole snapshots.
+    fn begin(&self, agreed: u32) -> Option<Box<dyn Conversion>>;
+}
+
+/// A snapshot that is being converted. If it is dropped, its data is freed.
+pub trait Conversion: Send {
+    /// Adds the next bytes. After an error, no further ones may follow.
+    fn write(&mut self, bytes: &[u8]) -> io::Result<()>;
+
+    /// Makes the data durable, after the last bytes.
+    fn finish(self: Box<Self>) -> io::Result<Checkpoint>;
 }
 
 /// A snapshot that can be read several times.

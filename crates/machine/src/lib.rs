@@ -11,7 +11,7 @@
 mod checkpoint;
 
 #[doc(hidden)]
-pub use checkpoint::{Checkpoint, CheckpointFiles, Forkable, Release};
+pub use checkpoint::{Checkpoint, CheckpointFiles, Conversion, Converter, Forkable, Release};
 
 use bytes::Bytes;
 use std::path::Path;
@@ -353,21 +353,9 @@ pub trait StateMachine: Send + 'static {
     /// does. It must tell such a state from data that it has not written itself, and never erase that.
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError>;
 
-    /// Restores a snapshot like [`StateMachine::restore`], for a state machine that keeps the file
-    /// to load a part of it later. The snapshot begins at the current position. The file occupies
-    /// the disk until it is dropped.
-    fn restore_file(&mut self, mut file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
-        self.restore(&mut file)
-    }
-
     /// Lets the server's store keep its values out of its snapshots. It must return the same kind each time.
     #[doc(hidden)]
     fn checkpoint_files(&mut self) -> Option<&mut dyn CheckpointFiles> {
         None
     }
 }
-
-/// An open snapshot: see [`StateMachine::restore_file`]. The read of a damaged part fails.
-pub trait SnapshotFile: std::io::Read + std::io::Seek + Send {}
-
-impl<F: std::io::Read + std::io::Seek + Send> SnapshotFile for F {}

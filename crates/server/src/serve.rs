@@ -160,8 +160,6 @@ async fn serve_once(
     let cache_bytes = config.value_cache_bytes.unwrap_or(usize::MAX);
     let value_thread = ValueThread::start(&store, &data_dir.files(), cache_bytes);
     let value_thread = value_thread.map_err(ServeError::System)?;
-    // The copy of the values would compete with the start, for example with the transfer of a migrated state.
-    let postponed_loading = Some(value_thread.postpone_loading());
 
     // The takeover keeps its lock on the directory until the node has its own.
     let peer_pages = PeerPages::new(identity.cluster_id, &data_dir);
@@ -179,7 +177,6 @@ async fn serve_once(
         node_id: NodeId(identity.member_id),
         had_data,
         renewal,
-        postponed_loading,
     };
     let services = {
         // The task that distributes watch events runs on this runtime.

@@ -7,10 +7,10 @@ use crate::build_store::Loader;
 use crate::database::DatabaseFile;
 use crate::error::LogError;
 use crate::{Backup, BackupError};
+use driftless_data_dir::value_file::Values;
 use driftless_etcd_files::schema::Lease;
 use driftless_kv::BuildError;
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::sync::Arc;
 
 /// The TTL of a lease that had ended before its TTL was requested: the default of etcd's clients.
@@ -21,18 +21,18 @@ impl BackupDirectory {
     /// [`at_time`](Self::at_time) has returned. Then increases the revision like
     /// [`LoadOptions::bump_revision`](crate::LoadOptions::bump_revision).
     ///
-    /// The temporary file is in `values_directory`. If the backup lacks the users of the moment,
+    /// Most values go to `values`. If the backup lacks the users of the moment,
     /// `accepts_older_users` selects those of its snapshot.
     pub fn load(
         &self,
         moment: Moment,
         bump_revision: u64,
-        values_directory: &Path,
+        values: &Values,
         accepts_older_users: bool,
     ) -> Result<Backup, BackupError> {
         let base = self.base(moment).ok_or_else(|| BackupError::NoSnapshot(self.path().into()))?;
         let file = base.open()?;
-        let mut loader = Loader::new(&file, values_directory)?;
+        let mut loader = Loader::new(&file, values)?;
         let base_users = UsersVersion::of_snapshot(&file)?;
         let (mut users, mut unchanged) = (base_users, base.moment.revision);
         let mut has_unchecked_users = false;

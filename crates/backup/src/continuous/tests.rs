@@ -10,6 +10,7 @@ use crate::snapshot_stream::ClusterData;
 use crate::tests::{snapshot, store_with_users};
 use driftless::machine::StateMachine as _;
 use driftless_api as pb;
+use driftless_data_dir::value_file;
 use driftless_kv::auth::TokenKey;
 use driftless_kv::{RangeRequest, StoreBuilder, Version};
 use std::collections::BTreeMap;
@@ -90,7 +91,8 @@ fn open(home: &TempDir) -> BackupDirectory {
 
 /// Restores a moment. Returns the last revision and the TTL of the lease.
 fn restored(backup: &BackupDirectory, moment: Moment) -> Result<(i64, i64), BackupError> {
-    let reader = backup.load(moment, 0, &std::env::temp_dir(), false)?.reader();
+    let reader =
+        backup.load(moment, 0, &value_file::temporary(&std::env::temp_dir()), false)?.reader();
     let kvs = reader.range(&RangeRequest { key: "k".into(), ..RangeRequest::default() });
     let kv = kvs.unwrap().kvs.remove(0);
     assert_eq!((kv.mod_revision, kv.version), (reader.revision(), reader.revision() - 1));
@@ -241,7 +243,10 @@ fn users_that_no_snapshot_has_are_refused_or_older() {
         let moment = backup.at_revision(revision).unwrap();
         let refused = restored(&backup, moment);
         assert!(matches!(refused, Err(BackupError::MissingUsers { unchanged: 4, .. })));
-        assert_eq!(backup.load(moment, 0, home.path(), true).unwrap().revision(), revision);
+        assert_eq!(
+            backup.load(moment, 0, &value_file::temporary(home.path()), true).unwrap().revision(),
+            revision
+        );
     }
 }
 

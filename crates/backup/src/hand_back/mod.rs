@@ -151,7 +151,6 @@ pub fn hand_back(root: &Path, options: &HandBackOptions) -> Result<HandedBack, H
         version.unwrap_or_else(|| ClusterVersion::of_takeover(recorded, &change.old_database()));
     change.begin()?;
     let fits = |file_bytes| quota::check(&directory, options.quota_bytes, file_bytes);
-    member.load_values();
     let written = write(&mut member, &change, version, fits)?;
     let last = takeover::Position { term: written.last.term.0, index: written.last.index.0 };
     change.record(written.committed.index.0, last, member.identity().cluster.founding.0)?;

@@ -9,7 +9,8 @@ use crate::time::parse_time;
 use clap::Args;
 use driftless_backup::continuous::{BackupDirectory, Moment, is_file_of_backup};
 use driftless_backup::{Backup, BackupError};
-use std::path::{Path, PathBuf};
+use driftless_data_dir::value_file::{self, Values};
+use std::path::PathBuf;
 
 /// Create the data directory of a member of a new cluster with the state of any moment
 #[derive(Args)]
@@ -64,8 +65,8 @@ pub(super) fn run(RestoreArguments { source, options }: &RestoreArguments) -> Re
     let (backup, moment) = source.find()?;
     // The time of the last moment advances while the backup of an idle cluster runs.
     let describe = || Ok(format!("revision {} of {}", moment.revision, backup.path().display()));
-    options.create(describe, |bump_revision, values_directory| {
-        source.load(&backup, moment, bump_revision, values_directory)
+    options.create(describe, |bump_revision, values| {
+        source.load(&backup, moment, bump_revision, values)
     })
 }
 
@@ -77,7 +78,7 @@ pub(super) fn export(ExportArguments { source, file }: &ExportArguments) -> Resu
         let text = "has the name of a file of the backup: choose another name or another directory";
         return Err(Failure::new(format!("{} {text}", file.display())));
     }
-    source.load(&backup, moment, 0, &beside)?.export(file)?;
+    source.load(&backup, moment, 0, &value_file::temporary(&beside))?.export(file)?;
     print(&format!("{} has {}\n", file.display(), describe(&moment)))
 }
 
@@ -93,10 +94,9 @@ impl MomentArguments {
         backup: &BackupDirectory,
         moment: Moment,
         bump_revision: u64,
-        values_directory: &Path,
+        values: &Values,
     ) -> Result<Backup, BackupError> {
-        let loaded =
-            backup.load(moment, bump_revision, values_directory, self.accept_older_users)?;
+        let loaded = backup.load(moment, bump_revision, values, self.accept_older_users)?;
         if loaded.has_unchecked_users {
             notify(
                 "an earlier release wrote this log, or the cluster is etcd 3.4. The users, \

@@ -14,6 +14,7 @@ use driftless_data_dir::data_dir::{
     DataDir, Inventory, Outcome, PendingRenewal, Refusal, Replacement,
 };
 use driftless_data_dir::stopped::StoppedMember;
+use driftless_data_dir::value_file::{self, Values};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
@@ -240,11 +241,11 @@ impl MemberArguments {
 
 impl RestoreOptions {
     /// Creates the data directory. `load` reads the backup. It gets the number by which to increase the
-    /// revision, and a directory for temporary files. `describe` identifies the backup.
+    /// revision, and the value file of the new member. `describe` identifies the backup.
     pub(crate) fn create(
         &self,
         describe: impl FnOnce() -> Result<String, Failure>,
-        load: impl FnOnce(u64, &Path) -> Result<Backup, BackupError>,
+        load: impl FnOnce(u64, &Values) -> Result<Backup, BackupError>,
     ) -> Result<(), Failure> {
         // Before the backup is read, which may take long.
         let cluster =
@@ -259,7 +260,7 @@ impl RestoreOptions {
         // This refusal comes first: if the directory has a member, the log may be its own.
         let target = self.member.reserve(&self.name)?;
         inventory.map_err(Refusal::from).and_then(|it| it.check_no_log()).map_err(refused)?;
-        let backup = load(self.bump_revision, target.directory())?;
+        let backup = load(self.bump_revision, &target.values)?;
         self.member.create(backup, &self.name, &cluster, target)?;
         // If this is interrupted, the first start of the member moves the log.
         match (&self.wal_dir, DataDir::open(&self.member.directory(&self.name))) {
@@ -313,7 +314,7 @@ impl RestoreOptions {
         label: &str,
         cluster: NewCluster,
         backup: &str,
-        load: impl FnOnce(u64, &Path) -> Result<Backup, BackupError>,
+        load: impl FnOnce(u64, &Values) -> Result<Backup, BackupError>,
     ) -> Result<(), Failure> {
         let (name, directory) = (&self.name, self.member.directory(&self.name));
         let failed = |error| data::failure(&directory, &error);
@@ -329,7 +330,7 @@ impl RestoreOptions {
         let (mut object, mut text) = (json!({ "data_dir": directory }), String::new());
         if let Some(new) = replacement.begin(&source).map_err(failed)? {
             let target = RestoreTarget::reserve(&new).map_err(BackupError::Create)?;
-            let backup = load(bump, target.directory())?;
+            let backup = load(bump, &target.values)?;
             let cluster = cluster.with_label(label, backup.revision());
             (object, _) = self.member.write(backup, name, &cluster, target)?;
             replacement.prepared().map_err(failed)?;
@@ -372,10 +373,10 @@ pub(super) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
     let RestoreArguments { file, options, skip_hash_check } = arguments;
     let describe =
         || Replacement::describe_file(file).context(format!("cannot read {}", file.display()));
-    options.create(describe, |bump_revision, values_directory| {
+    options.create(describe, |bump_revision, values| {
         let skip_hash_check = *skip_hash_check;
         let options = LoadOptions { skip_hash_check, bump_revision, ..LoadOptions::default() };
-        Backup::of_snapshot_in(file, &options, values_directory)
+        Backup::of_snapshot_in(file, &options, values)
     })
 }
 
@@ -393,11 +394,12 @@ pub(crate) fn import(arguments: &ImportArguments) -> Result<(), Failure> {
     let mut owner = is_known.then(|| keep_owner(name.as_deref().unwrap_or_default()));
     let target = is_known.then(|| member.reserve(name.as_deref().unwrap_or_default()));
     let target = target.transpose()?;
-    let values_directory = target.as_ref().map_or(Path::new("."), RestoreTarget::directory);
+    let temporary = value_file::temporary(Path::new("."));
+    let values = target.as_ref().map_or(&temporary, |target| &target.values);
     let backup = if source.is_dir() {
-        Backup::of_data_directory(source, &options, values_directory)?
+        Backup::of_data_directory(source, &options, values)?
     } else {
-        Backup::of_snapshot_in(source, &options, values_directory)?
+        Backup::of_snapshot_in(source, &options, values)?
     };
     let known = NewCluster::of_backup(&backup, *cluster_id)?;
     let name = match (name, known.names().as_slice()) {

@@ -175,6 +175,9 @@ fn an_import_keeps_learners_and_witnesses() {
         kinds.map(|(name, kind)| ((*name).to_owned(), kind.to_owned())).collect::<Vec<_>>()
     };
     cluster.exec(&["put", "k", "only for members with data"]);
+    // An import keeps 8 MiB of values in memory.
+    let load = ["--load", "--keep-keys", "--keyspace=120", "--value-size=100000", "--seconds=1"];
+    cluster.exec(&[&["bench", "get", "--warmup=1ms", "--clients=4"], &load[..]].concat());
     let file = cluster.home.path().join("backup.db");
     save(&cluster, &file);
     for name in names {
@@ -196,11 +199,11 @@ fn an_import_keeps_learners_and_witnesses() {
     for name in names {
         cluster.process(name).expect("ready ");
     }
-    let snapshots =
-        fs::read_dir(cluster.data_dir("n3").join("member/driftless/snapshots")).unwrap();
-    for snapshot in snapshots {
+    let values = fs::metadata(cluster.files("n3").join("values"));
+    assert_eq!(values.map_or(0, |file| file.len()), 0);
+    for snapshot in fs::read_dir(cluster.files("n3").join("snapshots")).unwrap() {
         let content = fs::read(snapshot.unwrap().path()).unwrap();
-        assert!(!String::from_utf8_lossy(&content).contains("only for members"));
+        assert!(!String::from_utf8_lossy(&content).contains("bench/"));
     }
     // The witness votes, and the learner is not promoted when it has caught up.
     cluster.kill("n2");

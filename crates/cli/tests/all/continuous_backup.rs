@@ -8,6 +8,7 @@ use driftless_api as pb;
 use driftless_api::client::{KvClient, LeaseClient, MaintenanceClient};
 use driftless_api::request_op::Request;
 use driftless_backup::continuous::BackupDirectory;
+use driftless_data_dir::value_file;
 use driftless_kv::RangeRequest;
 use fastrand::Rng;
 use rustix::process::Signal;
@@ -149,7 +150,10 @@ async fn any_moment_of_a_backup_under_load_can_be_restored() {
         let revision = writer.random.i64(first..=last);
         let expected = member.range(pb::RangeRequest { revision, ..all.clone() }).await.unwrap();
         let moment = directory.at_revision(revision).unwrap();
-        let restored = directory.load(moment, 0, &std::env::temp_dir(), false).unwrap().reader();
+        let restored = directory
+            .load(moment, 0, &value_file::temporary(&std::env::temp_dir()), false)
+            .unwrap()
+            .reader();
         assert_eq!(restored.revision(), revision);
         let kvs = restored.range(&range).unwrap().kvs.into_iter().map(|kv| pb::KeyValue {
             key: kv.key,

@@ -169,6 +169,8 @@ pub(crate) fn cluster_with_values(values: [&str; 3]) -> Cluster {
             let snapshots = cluster.files(name).join("snapshots");
             fs::copy(&file, snapshots.join(file.file_name().expect("a file"))).expect("disk space");
         }
+        let values = |name| cluster.files(name).join("values");
+        fs::copy(values(other.as_str()), values(name)).expect("disk space");
     }
     cluster
 }

@@ -2,7 +2,8 @@
 //! mount and are skipped with a message without it.
 
 use crate::common::cluster::Cluster;
-use crate::common::{DRIFTLESS, Process, command, eventually, get};
+use crate::common::migration::Migration;
+use crate::common::{Client, DRIFTLESS, Process, command, eventually, get, has_etcd, succeeded};
 use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -24,6 +25,17 @@ impl SmallDisk {
             return None;
         }
         Some(Self(directory))
+    }
+
+    fn used_bytes(&self) -> u64 {
+        let disk = rustix::fs::statvfs(&self.0).expect("it is mounted");
+        (disk.f_blocks - disk.f_bavail) * disk.f_frsize
+    }
+
+    fn resize(&self, size: u64) {
+        let mut mount = Command::new("mount");
+        mount.arg(format!("-oremount,size={size}")).arg(&self.0);
+        succeeded(&mount.output().expect("it has mounted the disk"));
     }
 }
 
@@ -166,4 +178,93 @@ fn a_backup_reports_its_full_disk_and_recovers_when_old_files_expire() {
     let next_line = backup.expect("");
     assert!(next_line.contains("the backup works again"), "{next_line}");
     eventually("the check passes", || verifies().then_some(()));
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn a_migration_refuses_no_write_with_the_space_that_its_guide_asks_for() {
+    if !has_etcd() {
+        return;
+    }
+    let (mut migration, names) = (Migration::new(3, false), ["n1", "n2", "n3"]);
+    let disks = names.iter().map(|name| SmallDisk::mount(&migration.cluster, name, 1000));
+    let Some(disks) = disks.collect::<Option<Vec<_>>>() else { return };
+    migration.bootstrap();
+    let load = ["--load", "--keep-keys", "--keyspace=2000", "--value-size=100000", "--seconds=1"];
+    migration.cluster.exec(&[&["bench", "get", "--warmup=1ms", "--clients=4"], &load[..]].concat());
+
+    // etcd stops gracefully, so that its database has all values.
+    for (name, disk) in names.iter().zip(&disks) {
+        let size = migration.etcdctl(name, &["endpoint", "status"])[0]["Status"]["dbSize"].as_u64();
+        migration.stop(name);
+        disk.resize(disk.used_bytes() + 2 * size.expect("a size") + (129 << 20));
+    }
+    for name in names {
+        migration.start("driftless", name, &[]);
+    }
+    for name in names {
+        migration.cluster.process(name).expect("serving clients");
+    }
+
+    // Without a checkpoint, a member may still need space for its values.
+    let has_checkpoint = |name: &&str| {
+        let files = fs::read_dir(migration.cluster.files(name).join("snapshots"));
+        let sizes = files.into_iter().flatten().filter_map(|it| it.ok()?.metadata().ok());
+        (1..1 << 20).contains(&sizes.map(|file| file.len()).sum::<u64>())
+    };
+    let mut rounds = 0;
+    eventually("all members have stored their values, and take writes", || {
+        migration.cluster.exec(&["put", "key", "value", "--timeout=30"]);
+        for name in names {
+            let health = get(&migration.cluster.endpoint(name), "/health").unwrap_or_default();
+            assert!(!health.contains("NOSPACE"), "{name}: {health}");
+        }
+        rounds += u32::from(names.iter().all(has_checkpoint));
+        (rounds == 5).then_some(())
+    });
+}
+
+/// While the snapshot arrives, the follower has less space than it keeps free.
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn a_follower_receives_a_snapshot_into_the_space_that_it_keeps_free() {
+    let mut cluster = Cluster::of(3);
+    let Some(disk) = SmallDisk::mount(&cluster, "n3", 1500) else { return };
+    let start = |cluster: &mut Cluster, name| {
+        let options = ["--snapshot-count=500", "--snapshot-catchup-entries=1"];
+        cluster.start(name, "new", &cluster.initial_cluster(3), &options);
+    };
+    let fill = |cluster: &Cluster| {
+        let revision = cluster.json(&["del", "bench/", "--prefix"])["revision"].to_string();
+        cluster.exec(&["compact", &revision]);
+        let load = ["--load", "--keep-keys", "--keyspace=3000", "--value-size=100000"];
+        cluster.exec(&[&["bench", "get", "--seconds=1", "--clients=4"], &load[..]].concat());
+    };
+    for name in ["n1", "n2", "n3"] {
+        start(&mut cluster, name);
+    }
+    cluster.expect_ready("n3");
+    fill(&cluster);
+    Client { endpoints: cluster.endpoint("n3") }.repeat(&["put", "key", "value"]);
+    cluster.stop("n3");
+
+    // A leader keeps the entries of a follower that has answered recently.
+    for name in ["n1", "n2"] {
+        cluster.stop(name);
+        start(&mut cluster, name);
+    }
+    cluster.client().repeat(&["put", "key", "value"]);
+    fill(&cluster);
+
+    // The first attempt fails, and the next one has a little more space than it needs.
+    let used = disk.used_bytes();
+    disk.resize(used + 100_000_000);
+    start(&mut cluster, "n3");
+    cluster.process("n3").expect("No space left on device");
+    disk.resize(used + 420_000_000);
+    cluster.expect_ready("n3");
+    eventually("it has space for writes again", || {
+        let health = get(&cluster.endpoint("n3"), "/health").ok()?;
+        health.contains(r#""health":"true""#).then_some(())
+    });
 }

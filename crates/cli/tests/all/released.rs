@@ -12,6 +12,7 @@ use base64::prelude::BASE64_STANDARD;
 use driftless_backup::NewCluster;
 use driftless_backup::continuous::BackupDirectory;
 use driftless_data_dir::data_dir::RestoreTarget;
+use driftless_data_dir::value_file;
 use rustix::process::Signal;
 use serde_json::Value;
 use std::fs::File;
@@ -193,7 +194,7 @@ fn a_backup_of_b9ccd0d_is_restored_and_continued() {
     let members = NewCluster::from_options("n1", &cluster.initial_cluster(1), "", None);
     let members = members.expect("valid options").with_id(backup.cluster_id().expect("a log"));
     let last = backup
-        .load(backup.last().expect("a moment"), 0, &std::env::temp_dir(), false)
+        .load(backup.last().expect("a moment"), 0, &value_file::temporary(home.path()), false)
         .expect("intact backup");
     assert_eq!((last.lease_count(), last.has_unchecked_users), (2, true));
     let target = RestoreTarget::reserve(&cluster.data_dir("n1")).expect("a new directory");

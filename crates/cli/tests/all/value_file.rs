@@ -1,7 +1,9 @@
 //! The file with the values of a server, with real processes.
 
 use crate::common::cluster::Cluster;
-use crate::common::{Client, driftless, eventually, failed, succeeded};
+use crate::common::{
+    Client, Process, driftless, eventually, failed, last_release, run_by, succeeded,
+};
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
 
@@ -125,8 +127,8 @@ fn a_single_member_names_its_damaged_or_missing_file_and_keeps_it() {
     assert_has_all_keys(&cluster, "n1");
 }
 
-#[test]
-fn a_follower_gets_the_values_although_no_snapshot_has_them() {
+/// The member `n3` is stopped, and needs a snapshot.
+fn with_lagging_follower() -> Cluster {
     let mut cluster = started(&["n1", "n2", "n3"]);
     client(&cluster, "n3").exec(&["put", "first", "value"]);
     cluster.stop("n3");
@@ -140,19 +142,107 @@ fn a_follower_gets_the_values_although_no_snapshot_has_them() {
     cluster.expect_ready("n1");
     cluster.expect_ready("n2");
     fill(&cluster, "n1");
+    cluster
+}
 
+#[test]
+fn a_follower_gets_the_values_although_no_snapshot_has_them() {
+    let mut cluster = with_lagging_follower();
     start(&mut cluster, "n3");
     cluster.process("n3").expect("loaded the snapshot");
     cluster.expect_ready("n3");
     assert_has_all_keys(&cluster, "n3");
     assert!(snapshot_bytes(&cluster, "n1") + snapshot_bytes(&cluster, "n2") < 400_000);
+    assert!(snapshot_bytes(&cluster, "n3") < 200_000);
 
-    // It keeps the received snapshot only until its first checkpoint.
-    wait_for_checkpoint(&cluster, "n3");
     cluster.kill("n3");
     start(&mut cluster, "n3");
     cluster.expect_ready("n3");
     assert_has_all_keys(&cluster, "n3");
+}
+
+/// Flips a bit in every page of the values.
+fn damage_all(cluster: &Cluster, name: &str) {
+    let path = cluster.files(name).join("values");
+    let mut bytes = fs::read(&path).expect("it has values");
+    bytes.iter_mut().step_by(4096).for_each(|byte| *byte ^= 1);
+    let file = fs::OpenOptions::new().write(true).open(path).expect("it is writable");
+    file.write_all_at(&bytes, 0).expect("it is writable");
+}
+
+/// Restarts the members that exit, as a service manager does, until each one returns all values.
+fn restart_until_all_serve(cluster: &mut Cluster) {
+    let all: String = (0..KEYS).map(|key| value(key) + "\n").collect();
+    for name in ["n1", "n2", "n3"] {
+        eventually(&format!("{name} serves"), || {
+            let ended = cluster.running.extract_if(.., |(_, process)| process.status().is_some());
+            for (name, _) in ended.collect::<Vec<_>>() {
+                start(cluster, &name);
+            }
+
+            let get = ["get", "key", "--prefix", "--value-only", "--timeout=1"];
+            let read = client(cluster, name).run(&get);
+            read.status.success().then(|| assert!(read.stdout == all.as_bytes()))
+        });
+    }
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn one_member_with_intact_values_repairs_both_others() {
+    // One member is behind, and the leader or the other follower is damaged.
+    for is_leader_damaged in [true, false] {
+        let mut cluster = with_lagging_follower();
+        let damaged = if (cluster.leader() == "n1") == is_leader_damaged { "n1" } else { "n2" };
+        damage_all(&cluster, damaged);
+        start(&mut cluster, "n3");
+        restart_until_all_serve(&mut cluster);
+
+        // A majority is damaged.
+        damage_all(&cluster, damaged);
+        damage_all(&cluster, "n3");
+        restart_until_all_serve(&mut cluster);
+    }
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn the_last_release_starts_after_a_crash_until_all_members_are_upgraded() {
+    let Some(release) = last_release() else { return };
+    let mut cluster = Cluster::of(3);
+    let start_release = |cluster: &mut Cluster, name: &str| {
+        let serve = cluster.command(name, "new", &cluster.initial_cluster(3), &OPTIONS);
+        cluster.running.push((name.to_owned(), Process::spawn(run_by(&release, &[], &serve))));
+    };
+    start(&mut cluster, "n1");
+    start_release(&mut cluster, "n2");
+    start_release(&mut cluster, "n3");
+    cluster.expect_ready("n1");
+    fill(&cluster, "n1");
+    let path = cluster.files("n1").join("values");
+    eventually("the file has values", || (path.metadata().ok()?.len() > 2_000_000).then_some(()));
+
+    // The release changes all keys, so the file is outdated afterwards.
+    cluster.kill("n1");
+    start_release(&mut cluster, "n1");
+    cluster.expect_ready("n1");
+    assert_has_all_keys(&cluster, "n1");
+    client(&cluster, "n1").exec(&["del", "key", "--prefix"]);
+    fill(&cluster, "n1");
+
+    for name in ["n1", "n2", "n3"] {
+        cluster.kill(name);
+        start(&mut cluster, name);
+        cluster.expect_ready(name);
+        assert_has_all_keys(&cluster, name);
+    }
+    for name in ["n1", "n2", "n3"] {
+        wait_for_checkpoint(&cluster, name);
+        cluster.kill(name);
+        start(&mut cluster, name);
+        cluster.expect_ready(name);
+        assert_has_all_keys(&cluster, name);
+    }
 }
 
 #[test]

@@ -17,7 +17,7 @@
 //! `inventory.rs` reads these folders, `decisions.rs` says what each command may do with them, and the other
 //! files carry that out.
 
-use crate::value_file;
+use crate::value_file::{self, Values};
 use disk::{create_directory, file_options, sync};
 use driftless::internal::{RealDisk, Restoring};
 use driftless::{OpenError, RestoreMemberError};
@@ -268,6 +268,8 @@ impl DataDir {
 pub struct RestoreTarget {
     /// Completes the restore.
     pub restoring: Restoring,
+    /// The value file of the new member.
+    pub values: Values,
     /// Dropped after `restoring`.
     _created: Created,
 }
@@ -303,10 +305,14 @@ impl RestoreTarget {
             error => error,
         })?;
         directory.write(GUARD, GUARD_TEXT).map_err(failed)?;
-        Ok(Self { restoring, _created: created })
+        Ok(Self::new(restoring, created))
     }
 
-    /// The directory for temporary files of the restore.
+    fn new(restoring: Restoring, created: Created) -> Self {
+        Self { values: value_file::of_new_member(restoring.path()), restoring, _created: created }
+    }
+
+    /// The directory with the files of the new member.
     pub fn directory(&self) -> &Path {
         self.restoring.path()
     }

@@ -141,7 +141,7 @@ impl EtcdDir {
     pub fn reserve(&self) -> Result<RestoreTarget, RestoreMemberError> {
         let files = self.0.files();
         let restoring = Restoring::begin(&files)?;
-        Ok(RestoreTarget { restoring, _created: super::Created { files, paths: Vec::new() } })
+        Ok(RestoreTarget::new(restoring, super::Created { files, paths: Vec::new() }))
     }
 
     /// Lets the node start in this term, without a further vote in it. Creates an empty log for the member

@@ -4,6 +4,7 @@ use super::*;
 use driftless::internal::owner_of;
 use driftless::{ClusterId, NodeId, restore_member};
 use driftless_kv::Store;
+use driftless_node::FirstState;
 use std::collections::BTreeMap;
 
 const OWNER: Option<(ClusterId, NodeId)> = Some((ClusterId(7), NodeId(1)));
@@ -24,7 +25,8 @@ fn restore(root: &Path) -> Result<(), RestoreMemberError> {
     let mut store = Store::new();
     let mut target = RestoreTarget::reserve(root)?;
     let voters = driftless::raft::Membership::of([NodeId(1)]);
-    target.restoring.complete(ClusterId(7), NodeId(1), voters, &members(), &mut store, 0)
+    let first = FirstState::Checkpoint(store.checkpoint_in(&target.values));
+    target.restoring.complete(ClusterId(7), NodeId(1), voters, &members(), first, 0)
 }
 
 /// The member that would start.

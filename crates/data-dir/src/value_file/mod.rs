@@ -5,10 +5,9 @@ mod system;
 mod tests;
 mod thread;
 
-pub use thread::{PostponedLoading, ValueThread};
+pub use thread::ValueThread;
 
 use driftless_kv::ValueStorage;
-use parking_lot::Mutex;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::ops::Range;
@@ -17,7 +16,6 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
-use std::time::Instant;
 
 /// The name of the file among the files of a member.
 pub(crate) const VALUES: &str = "values";
@@ -28,19 +26,27 @@ pub(crate) const SUSPECT: &str = "values.suspect";
 /// size to them.
 const KEEP_FREE_BYTES: u64 = 1 << 30;
 
+/// A value file.
+pub type Values = Arc<dyn ValueStorage>;
+
 /// A file without a name in `directory`, for an owner that moves the values itself.
-pub fn temporary(directory: &Path) -> Arc<dyn ValueStorage> {
+pub fn temporary(directory: &Path) -> Values {
     Arc::new(ValueFile::new(directory, Kind::Temporary))
 }
 
+/// The file of the member that is being restored in `files`.
+pub(crate) fn of_new_member(files: &Path) -> Values {
+    Arc::new(ValueFile::new(files, Kind::OfNewMember))
+}
+
 /// The file of the stopped member whose directory `files` the caller has locked, or else a temporary one.
-pub(crate) fn of_stopped_member(files: &Path) -> Arc<dyn ValueStorage> {
+pub(crate) fn of_stopped_member(files: &Path) -> Values {
     let kind = if files.join(VALUES).exists() { Kind::OfStoppedMember } else { Kind::Temporary };
     Arc::new(ValueFile::new(files, kind))
 }
 
 /// The file of a stopped member, which is only read, and always suspect.
-pub(crate) fn to_verify(files: &Path) -> Arc<dyn ValueStorage> {
+pub(crate) fn to_verify(files: &Path) -> Values {
     Arc::new(ValueFile::new(files, Kind::ToVerify))
 }
 
@@ -48,6 +54,7 @@ pub(crate) fn to_verify(files: &Path) -> Arc<dyn ValueStorage> {
 enum Kind {
     OfServer,
     OfStoppedMember,
+    OfNewMember,
     ToVerify,
     Temporary,
 }
@@ -58,9 +65,6 @@ struct ValueFile {
     /// Created by the first write, so that a member also starts on a full disk.
     file: OnceLock<File>,
     thread: OnceLock<Thread>,
-    /// When the store asked to load the values of a snapshot, until all are loaded.
-    load_requested: Mutex<Option<Instant>>,
-    is_loading_postponed: AtomicBool,
     /// Whether the last write has failed or was refused.
     has_failed: AtomicBool,
 }
@@ -68,15 +72,7 @@ struct ValueFile {
 impl ValueFile {
     fn new(directory: &Path, kind: Kind) -> Self {
         let (file, thread) = (OnceLock::new(), OnceLock::new());
-        Self {
-            directory: directory.to_owned(),
-            kind,
-            file,
-            thread,
-            load_requested: Mutex::default(),
-            is_loading_postponed: false.into(),
-            has_failed: false.into(),
-        }
+        Self { directory: directory.to_owned(), kind, file, thread, has_failed: false.into() }
     }
 
     fn open(&self, creates: bool) -> io::Result<&File> {
@@ -87,7 +83,7 @@ impl ValueFile {
             Kind::Temporary if creates => tempfile::tempfile_in(&self.directory)?,
             Kind::Temporary => return Err(io::ErrorKind::NotFound.into()),
             Kind::ToVerify => File::open(self.directory.join(VALUES))?,
-            Kind::OfServer | Kind::OfStoppedMember => {
+            Kind::OfServer | Kind::OfStoppedMember | Kind::OfNewMember => {
                 let mut options = OpenOptions::new();
                 let options = options.read(true).write(true).create(creates).mode(0o600);
                 let file = options.open(self.directory.join(VALUES))?;
@@ -105,9 +101,9 @@ impl ValueFile {
         Some(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
-    /// Logs the first of several failures.
+    /// Logs the first of several failures. A restore reports them itself.
     fn note_failure(&self, why: &dyn std::fmt::Display) {
-        if !self.has_failed.swap(true, Relaxed) {
+        if !self.has_failed.swap(true, Relaxed) && self.kind != Kind::OfNewMember {
             log::warn!(
                 "more values than --value-cache-bytes stay in memory, because they cannot be \
                  written to {}: {why}",
@@ -147,11 +143,17 @@ impl ValueStorage for ValueFile {
             Ok(()) => self.has_failed.store(false, Relaxed),
             Err(error) => self.note_failure(error),
         }
+
+        // No thread syncs such a file while it grows.
+        if let Some(file) = self.file.get().filter(|_| self.kind == Kind::OfNewMember) {
+            system::begin_write_back(file, &(offset..offset + bytes.len() as u64));
+        }
         written
     }
 
     fn sync(&self) -> io::Result<()> {
-        if let Err(error) = self.file.get().map_or(Ok(()), File::sync_data) {
+        let synced = self.file.get().map_or(Ok(()), File::sync_data);
+        if let (Err(error), Kind::OfServer) = (&synced, self.kind) {
             // The kernel may have dropped values that are not in memory any more. The log still has them.
             log::error!(
                 "this member stops, because it cannot sync {}: {error}. Check the disk of the data \
@@ -160,7 +162,7 @@ impl ValueStorage for ValueFile {
             );
             std::process::exit(1)
         }
-        Ok(())
+        synced
     }
 
     fn discard(&self, range: Range<u64>) {
@@ -172,6 +174,10 @@ impl ValueStorage for ValueFile {
     }
 
     fn may_grow_beside_snapshots(&self, used_bytes: u64) -> bool {
+        if self.kind == Kind::OfNewMember {
+            return !self.has_failed.load(Relaxed);
+        }
+
         let for_log = if self.kind == Kind::OfServer { KEEP_FREE_BYTES } else { 0 };
         let needed = for_log + 2 * used_bytes;
         let is_short = self.available_bytes().is_some_and(|available| available < needed);
@@ -185,18 +191,9 @@ impl ValueStorage for ValueFile {
         self.thread.get().inspect(|thread| thread.unpark());
     }
 
-    fn loads_later(&self) -> bool {
-        true
-    }
-
-    fn request_load(&self) {
-        *self.load_requested.lock() = Some(Instant::now());
-        self.request_transfer();
-    }
-
     fn value_lost(&self, error: io::Error) -> ! {
         // A command may be half applied, so no other thread may continue either.
-        if self.kind == Kind::Temporary {
+        if matches!(self.kind, Kind::Temporary | Kind::OfNewMember) {
             log::error!("cannot read a value from {error}. Check that disk");
             std::process::exit(1)
         }

@@ -8,10 +8,11 @@ pub(super) use portable::*;
 
 #[cfg(target_os = "linux")]
 mod linux {
-    use rustix::fs::{FallocateFlags, fallocate};
+    use rustix::fs::{Advice, FallocateFlags, fadvise, fallocate};
     use rustix::io::{Errno, ReadWriteFlags, preadv2};
     use std::fs::File;
     use std::io;
+    use std::num::NonZero;
     use std::ops::Range;
     use std::os::unix::fs::FileExt;
 
@@ -22,6 +23,11 @@ mod linux {
             Ok(_) | Err(Errno::AGAIN) => Err(io::ErrorKind::WouldBlock.into()),
             Err(_) => file.read_exact_at(buffer, offset),
         }
+    }
+
+    /// Lets the disk write a range that was just written. Dirty pages stay in the cache.
+    pub(crate) fn begin_write_back(file: &File, range: &Range<u64>) {
+        let _ = fadvise(file, range.start, NonZero::new(range.end - range.start), Advice::DontNeed);
     }
 
     /// Releases the disk space of a range.
@@ -43,6 +49,9 @@ mod portable {
         file.read_exact_at(buffer, offset)
     }
 
+    /// The next sync writes the range.
+    pub(crate) fn begin_write_back(_file: &File, _range: &Range<u64>) {}
+
     /// The range keeps its disk space until it is written again.
     pub(crate) fn discard(_file: &File, _range: &Range<u64>) {}
 
@@ -50,6 +59,7 @@ mod portable {
     fn a_value_is_read_back_beside_a_discarded_one() {
         let file = tempfile::tempfile().unwrap();
         file.write_all_at(b"oldnew", 0).unwrap();
+        begin_write_back(&file, &(0..6));
         discard(&file, &(0..3));
         let mut value = [0; 3];
         read_cached(&file, &mut value, 3).unwrap();

@@ -14,8 +14,6 @@ use std::time::{Duration, Instant};
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval of attempts while compacted values are released.
 const EVACUATION_INTERVAL: Duration = Duration::from_millis(2);
-/// The values of a snapshot are loaded this long after its keys. Until then, the cores apply the log.
-pub(super) const LOAD_DELAY: Duration = Duration::from_secs(1);
 /// A file keeps its spare pages for new values, unless they exceed both this size and the needed pages.
 const SPARE_BYTES_MIN: u64 = 1 << 20;
 /// It keeps none if the disk has less than this besides the space for a copy of the store. The log refuses writes a
@@ -24,7 +22,6 @@ const TIGHT_BYTES: u64 = 512 << 20;
 
 /// The thread. It stops when this is dropped.
 pub struct ValueThread {
-    file: Arc<ValueFile>,
     thread: Option<JoinHandle<()>>,
     is_stopped: Arc<AtomicBool>,
 }
@@ -40,23 +37,7 @@ impl ValueThread {
         let thread = thread::Builder::new().name("values".into());
         let thread = thread.spawn(move || run(&shared, &reader, &stops))?;
         file.thread.get_or_init(|| thread.thread().clone());
-        Ok(Self { file, thread: Some(thread), is_stopped })
-    }
-
-    /// Leaves the values of a restored snapshot in its file until the result is dropped.
-    pub fn postpone_loading(&self) -> PostponedLoading {
-        self.file.is_loading_postponed.store(true, Relaxed);
-        PostponedLoading(Arc::clone(&self.file))
-    }
-}
-
-/// See [`ValueThread::postpone_loading`].
-#[must_use]
-pub struct PostponedLoading(Arc<ValueFile>);
-
-impl Drop for PostponedLoading {
-    fn drop(&mut self) {
-        self.0.is_loading_postponed.store(false, Relaxed);
+        Ok(Self { thread: Some(thread), is_stopped })
     }
 }
 
@@ -82,10 +63,6 @@ fn run(file: &ValueFile, reader: &Reader, is_stopped: &AtomicBool) {
         let began = Instant::now();
         let _ = reader.sync_values();
 
-        if load_values(file, reader) {
-            continue;
-        }
-
         reader.collect_free_pages();
         returns_spare = returns_spare || has_too_much_spare(file, reader.value_file_size());
         if returns_spare {
@@ -100,17 +77,6 @@ fn run(file: &ValueFile, reader: &Reader, is_stopped: &AtomicBool) {
             thread::park_timeout(IDLE_INTERVAL);
         }
     }
-}
-
-/// Loads some values of a snapshot, if that is due. Returns whether there may be more.
-pub(super) fn load_values(file: &ValueFile, reader: &Reader) -> bool {
-    if file.is_loading_postponed.load(Relaxed) {
-        return false;
-    }
-    let due = file.load_requested.lock().take_if(|at| at.elapsed() >= LOAD_DELAY);
-    let Some(requested) = due.filter(|_| reader.load_values()) else { return false };
-    file.load_requested.lock().get_or_insert(requested);
-    true
 }
 
 /// Under a steady load, the next values fill the spare pages. To return those would only fragment the file.

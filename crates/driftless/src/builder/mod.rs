@@ -436,7 +436,7 @@ impl<M: StateMachine> Builder<M> {
         let (inbox, counters) = (assembly.inbox.clone(), assembly.counters.clone());
         let owner = Owner { cluster_id: self.cluster_id.0, node_id };
         let promise_us = self.options.raft.prior_promise_us();
-        let Storage { disk, log, identity, recovered, known_peers, snapshots } =
+        let Storage { disk, log, identity, recovered, known_peers, mut snapshots } =
             storage::open(&self.directory, owner, &initial, log_options, promise_us, &counters)?;
         marks::remove(&self.directory);
         self.check_own_address(&identity);
@@ -459,6 +459,7 @@ impl<M: StateMachine> Builder<M> {
         self.machine.use_directory(&files.join(STATE));
         let mut node = assembly.node(self.options, stored, &mut self.machine)?;
         node.enable_checkpoints(&mut self.machine).map_err(StartError::Node)?;
+        snapshots.convert_for(&mut self.machine);
         if is_joining {
             node.add_itself();
         }

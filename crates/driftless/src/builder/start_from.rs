@@ -5,6 +5,7 @@ use crate::cluster_id::GROUP;
 use crate::error::StartError;
 use crate::storage::export_file::{self, Export, ExportFileError, Exported};
 use crate::storage::restore::Restoring;
+use driftless_node::FirstState;
 use driftless_node::codec::{Version, Versions};
 use driftless_node::continued_state;
 use driftless_node::machine::StateMachine;
@@ -44,7 +45,12 @@ impl<M: StateMachine> Builder<M> {
         let restored = continued_state(GROUP, &self.members, checksum, last, agreed);
         let mut restoring = Restoring::begin(&self.directory).map_err(StartError::Restore)?;
         restoring
-            .complete_with(self.cluster_id, self.node_id, restored, &mut Exported(state))
+            .complete_with(
+                self.cluster_id,
+                self.node_id,
+                restored,
+                FirstState::Snapshot(&mut Exported(state)),
+            )
             .map_err(StartError::Restore)
     }
 

@@ -220,6 +220,11 @@ impl<D: Disk + Clone> Snapshots<D> {
     pub(crate) fn open(disk: D) -> io::Result<Self> {
         Ok(Self { port: SnapshotPort::new(SnapshotStore::open(disk)?, GROUP) })
     }
+
+    /// See [`SnapshotPort::convert_for`].
+    pub(crate) fn convert_for(&mut self, machine: &mut impl StateMachine) {
+        self.port.convert_for(machine);
+    }
 }
 
 impl<D, M> SnapshotFiles<M> for Snapshots<D>

@@ -6,9 +6,9 @@ use crate::storage::disk::{
 };
 use driftless_node::codec::{Version, Versions};
 use driftless_node::log::{Disk, Identity, Log, OpenError, Opened, Options, SnapshotStore};
-use driftless_node::machine::{Snapshot, StateMachine};
+use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Membership, NodeId, Position};
-use driftless_node::{RestoredState, SnapshotPort, restored_state};
+use driftless_node::{FirstState, RestoredState, SnapshotPort, restored_state};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -60,7 +60,9 @@ pub fn restore_member<M: StateMachine>(
 ) -> Result<(), RestoreMemberError> {
     let mut restoring = Restoring::begin(directory.as_ref())?;
     let voters = Membership::of(members.keys().copied());
-    restoring.complete(cluster.into(), node_id, voters, members, machine, checksum)
+    let mut frozen = machine.snapshot();
+    let first = FirstState::Snapshot(frozen.as_mut());
+    restoring.complete(cluster.into(), node_id, voters, members, first, checksum)
 }
 
 /// A directory that is being restored. It is emptied again if this is dropped before it is complete.
@@ -122,19 +124,19 @@ impl Restoring {
     }
 
     /// Writes the data as described for [`restore_member`], and removes the mark.
-    pub fn complete<M: StateMachine>(
+    pub fn complete(
         &mut self,
         cluster: ClusterId,
         node_id: NodeId,
         membership: Membership,
         members: &BTreeMap<NodeId, String>,
-        machine: &mut M,
+        first: FirstState<'_>,
         checksum: u64,
     ) -> Result<(), RestoreMemberError> {
         let mut state =
             restored_state(self.last, self.agreed, GROUP, membership, members, checksum);
         driftless_node::add_removed(&mut state, &self.removed);
-        self.complete_with(cluster, node_id, state, machine.snapshot().as_mut())
+        self.complete_with(cluster, node_id, state, first)
     }
 
     /// Completes the restore with the node's part of the state and the frozen part of the state
@@ -144,12 +146,12 @@ impl Restoring {
         cluster: ClusterId,
         node_id: NodeId,
         state: RestoredState,
-        frozen: &mut dyn Snapshot,
+        first: FirstState<'_>,
     ) -> Result<(), RestoreMemberError> {
         if !state.cluster.addresses.contains_key(&node_id) {
             return Err(RestoreMemberError::NotAMember(node_id));
         }
-        create(&self.disk, cluster, node_id, state, frozen).map_err(|error| {
+        create(&self.disk, cluster, node_id, state, first).map_err(|error| {
             RestoreMemberError::Open { directory: self.path().to_owned(), error }
         })?;
         self.is_complete = true;
@@ -214,15 +216,15 @@ fn create(
     cluster: ClusterId,
     node_id: NodeId,
     state: RestoredState,
-    frozen: &mut dyn Snapshot,
+    first: FirstState<'_>,
 ) -> Result<(), OpenError> {
     let random = || getrandom::u64().map_err(io::Error::from);
     let identity = Identity::new(cluster.0, node_id, random()?);
     let options = Options { drawn: random()?, ..Options::default() };
     let groups = [(GROUP, state.meta.membership.clone())];
     let Opened { mut log, .. } = Log::create(disk.clone(), &identity, &groups, options)?;
-    let snapshots = SnapshotPort::new(SnapshotStore::open(disk.clone())?, GROUP);
-    let saved = snapshots.save_first(&state.meta, &state.sidecar, identity.incarnation, frozen);
+    let mut snapshots = SnapshotPort::new(SnapshotStore::open(disk.clone())?, GROUP);
+    let saved = snapshots.save_first(&state.meta, &state.sidecar, identity.incarnation, first);
     saved.map_err(io::Error::other)?;
     log.append(&[state.record]).map_err(io::Error::other)?;
     log.write_cluster(state.cluster)?;
@@ -249,7 +251,8 @@ mod tests {
         let state =
             restored_state(Position::ZERO, agreed, GROUP, Membership::of([id]), &addresses, 0);
         let last = state.meta.last;
-        let created = create(&disk, ClusterId(1), id, state, &mut io::Cursor::new(STATE.to_vec()));
+        let mut frozen = io::Cursor::new(STATE.to_vec());
+        let created = create(&disk, ClusterId(1), id, state, FirstState::Snapshot(&mut frozen));
         for seed in 0..2 {
             let disk = disk.fork();
             disk.crash(seed);

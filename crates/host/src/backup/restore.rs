@@ -14,8 +14,8 @@ use driftless_node::machine::Snapshot;
 use driftless_node::raft::Zone;
 use driftless_node::raft::{GroupId, HardState, Index, Membership, NodeId, Position};
 use driftless_node::{
-    ContinuedLog, RestoredState, continued_state, read_sidecar, record_bytes, restored_state,
-    versions_in,
+    ContinuedLog, FirstState, RestoredState, continued_state, read_sidecar, record_bytes,
+    restored_state, versions_in,
 };
 use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read};
@@ -134,7 +134,7 @@ impl Writer<'_> {
     ) -> io::Result<()> {
         self.files
             .port(slot, group)
-            .save_first(&first.meta, &first.sidecar, self.maker, state)
+            .save_first(&first.meta, &first.sidecar, self.maker, FirstState::Snapshot(state))
             .map_err(io::Error::other)?;
         self.add(first.record)
     }

@@ -2,7 +2,6 @@
 
 use super::Reader;
 use crate::eviction::Eviction;
-use crate::store::arena::{Arena, Transfer};
 use std::io;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -25,21 +24,10 @@ impl Reader {
     /// Evicts some values, or reads back some that a compaction must move. Returns whether there may
     /// be more to do. Reads and commands continue while it waits for the file.
     pub fn transfer_values(&self) -> bool {
-        self.transfer(|arena, eviction| arena.next_transfer(eviction.resident_bytes_max))
-    }
-
-    /// Loads some of the values that [`restore_file`](driftless_machine::StateMachine::restore_file)
-    /// has left in its snapshot, where reads are slow. Returns whether there may be more to do.
-    pub fn load_values(&self) -> bool {
-        self.transfer(|arena, _| arena.next_deferred())
-    }
-
-    fn transfer(&self, select: fn(&Arena, &Eviction) -> Option<Transfer>) -> bool {
         let shared = self.shared();
         let Some(eviction) = shared.eviction.get() else { return false };
-        let Some(transfer) = select(&shared.state.read().versioned.arena, eviction) else {
-            return false;
-        };
+        let next = shared.state.read().versioned.arena.next_transfer(eviction.resident_bytes_max);
+        let Some(transfer) = next else { return false };
         let Some(moved) = eviction.execute(&transfer) else { return false };
         shared.complete_transfer(transfer, moved);
         true
@@ -83,8 +71,7 @@ impl Reader {
         let arena = &state.versioned.arena;
         let live = arena.bytes().1 as u64;
 
-        // Until its values are loaded, a checkpoint would take long, and delay the transfers to followers.
-        let frees_snapshot = !eviction.is_in_checkpoint.load(Relaxed) && !arena.has_deferred();
+        let frees_snapshot = !eviction.is_in_checkpoint.load(Relaxed);
         if frees_snapshot && live >= WORTH_BYTES_ON_FULL_DISK {
             return true;
         }

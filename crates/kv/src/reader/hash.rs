@@ -5,7 +5,9 @@ use crate::encoding::Encoder;
 use crate::key_value::RangeEnd;
 use crate::reply::ReadError;
 use crate::store::record::Record;
+use crate::store::value::ValueBuffer;
 use crate::store::{At, StoreState};
+use crate::version::{Version, visit_record};
 use parking_lot::RwLockReadGuard;
 use std::ops::ControlFlow;
 
@@ -53,13 +55,16 @@ impl Reader {
         let pin = self.shared.pin(&state, compact_revision);
         let mut hashing = Hashing::new(compact_revision, revision);
         if is_whole {
-            hashing.members(&state);
-            hashing.leases(&state);
-            hashing.auth(&state);
-            hashing.standby(&state);
+            hashing.tables(&state);
         }
-        while hashing.step(&state).is_continue() {
-            RwLockReadGuard::bump(&mut state);
+
+        loop {
+            let flow = hashing.collect(&state);
+            // Commands are applied while the values are read.
+            RwLockReadGuard::unlocked_fair(&mut state, || hashing.hash_collected());
+            if flow.is_break() {
+                break;
+            }
             if pin.is_outdated() {
                 return None;
             }
@@ -69,28 +74,38 @@ impl Reader {
 }
 
 /// A hash that is computed in several steps.
-struct Hashing {
+pub(crate) struct Hashing {
     compact_revision: i64,
     revision: i64,
     next_key: Vec<u8>,
     /// The number of this key's versions that are in the hash.
     hashed: usize,
+    /// The records of the current step.
+    step: ValueBuffer,
     hash: u64,
 }
 
-/// Approximate number of versions in a step.
+/// The approximate limits of a step.
 const STEP_VERSIONS: usize = 512;
+const STEP_BYTES: usize = 128 << 10;
 
 impl Hashing {
-    fn new(compact_revision: i64, revision: i64) -> Self {
-        let mut hashing =
-            Self { compact_revision, revision, next_key: Vec::new(), hashed: 0, hash: 0 };
+    pub(crate) fn new(compact_revision: i64, revision: i64) -> Self {
+        let mut hashing = Self {
+            compact_revision,
+            revision,
+            next_key: Vec::new(),
+            hashed: 0,
+            step: ValueBuffer::default(),
+            hash: 0,
+        };
         hashing.word(compact_revision as u64);
         hashing.word(revision as u64);
         hashing
     }
 
-    fn step(&mut self, state: &StoreState) -> ControlFlow<()> {
+    /// Finds the next records.
+    fn collect(&mut self, state: &StoreState) -> ControlFlow<()> {
         let from = std::mem::take(&mut self.next_key);
         let mut budget = STEP_VERSIONS;
         let mut stopped_at = None;
@@ -105,14 +120,14 @@ impl Hashing {
                 let retained =
                     state.versioned.retained(*entry, self.compact_revision, self.revision);
                 for n in retained.skip(self.hashed) {
-                    if budget == 0 {
+                    if budget == 0 || self.step.len() >= STEP_BYTES {
                         stopped_at = Some(*entry);
                         return ControlFlow::Break(());
                     }
                     budget -= 1;
                     self.hashed += 1;
                     let location = state.versioned.get(*entry, n);
-                    self.record(&state.versioned.arena.record(location));
+                    state.versioned.arena.record(location).encode(&mut self.step);
                 }
                 self.hashed = 0;
             }
@@ -125,6 +140,23 @@ impl Hashing {
             }
             None => ControlFlow::Break(()),
         }
+    }
+
+    fn hash_collected(&mut self) {
+        let mut step = std::mem::take(&mut self.step);
+        for record in Record::all_in(step.load()) {
+            visit_record(record, &mut |version| self.version(&version));
+        }
+        step.clear();
+        self.step = step;
+    }
+
+    /// All content besides the versions.
+    pub(crate) fn tables(&mut self, state: &StoreState) {
+        self.members(state);
+        self.leases(state);
+        self.auth(state);
+        self.standby(state);
     }
 
     fn members(&mut self, state: &StoreState) {
@@ -161,15 +193,15 @@ impl Hashing {
         }
     }
 
-    fn record(&mut self, record: &Record<'_>) {
-        self.word(record.main as u64);
-        self.word(record.sub as u64);
-        self.word(record.create_revision as u64);
-        self.word(record.version as u64);
-        self.word(record.lease as u64);
-        self.bytes(record.key);
-        self.word(u64::from(record.value.is_some()));
-        self.bytes(&record.value.unwrap_or_default().load());
+    pub(crate) fn version(&mut self, version: &Version<'_>) {
+        self.word(version.revision as u64);
+        self.word(version.sub_revision as u64);
+        self.word(version.create_revision as u64);
+        self.word(version.version as u64);
+        self.word(version.lease as u64);
+        self.bytes(version.key);
+        self.word(u64::from(version.value.is_some()));
+        self.bytes(version.value.unwrap_or_default());
     }
 
     fn word(&mut self, word: u64) {
@@ -187,7 +219,7 @@ impl Hashing {
         self.word(u64::from_le_bytes(last));
     }
 
-    fn finish(mut self) -> u64 {
+    pub(crate) fn finish(mut self) -> u64 {
         self.word(0);
         self.hash ^= self.hash >> 29;
         self.word(0);

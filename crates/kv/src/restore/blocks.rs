@@ -5,8 +5,7 @@ use driftless_machine::RestoreError;
 use std::io::{self, Read};
 
 /// Reads the blocks of a snapshot.
-pub(super) struct Blocks<'a> {
-    input: &'a mut dyn Read,
+pub(crate) struct Blocks {
     offset: u64,
     number: u64,
     /// Begins with the payload of the last block.
@@ -14,35 +13,42 @@ pub(super) struct Blocks<'a> {
     length: usize,
 }
 
-impl<'a> Blocks<'a> {
-    pub(super) fn new(input: &'a mut dyn Read) -> Self {
+impl Blocks {
+    pub(crate) fn new() -> Self {
         // Nearly all blocks fit into this buffer.
-        Self { input, offset: 0, number: 0, buffer: vec![0; 2 * BLOCK_BYTES], length: 0 }
+        Self { offset: 0, number: 0, buffer: vec![0; 2 * BLOCK_BYTES], length: 0 }
     }
 
     /// The payload of the last block.
-    pub(super) fn payload(&self) -> &[u8] {
+    pub(crate) fn payload(&self) -> &[u8] {
         &self.buffer[..self.length]
     }
 
-    /// The position of that payload in the snapshot.
-    pub(super) fn payload_offset(&self) -> u64 {
-        self.offset - self.length as u64
+    /// The number of bytes that were read.
+    pub(crate) fn offset(&self) -> u64 {
+        self.offset
     }
 
-    pub(super) fn damaged(&self, what: &'static str) -> RestoreError {
+    /// Whether `bytes` begin with a whole block.
+    pub(crate) fn is_complete(bytes: &[u8]) -> bool {
+        bytes.split_first_chunk().is_some_and(|(head, payload)| {
+            u64::from_le_bytes(length_in(head)) <= payload.len() as u64
+        })
+    }
+
+    pub(crate) fn damaged(&self, what: &'static str) -> RestoreError {
         RestoreError::Damaged { offset: self.offset, what }
     }
 
     /// Reads the version.
-    pub(super) fn start(&mut self) -> Result<u32, RestoreError> {
+    pub(crate) fn start(&mut self, input: &mut dyn Read) -> Result<u32, RestoreError> {
         let mut magic = [0; 8];
-        self.read_exact(&mut magic)?;
+        self.read_exact(input, &mut magic)?;
         if magic != MAGIC {
             return Err(self.damaged("this is not a snapshot of a key-value store"));
         }
         let mut version = [0; 4];
-        self.read_exact(&mut version)?;
+        self.read_exact(input, &mut version)?;
         match u32::from_le_bytes(version) {
             0 => Err(self.damaged("format 0 does not exist")),
             found @ ..=VERSION => Ok(found),
@@ -51,19 +57,19 @@ impl<'a> Blocks<'a> {
     }
 
     /// Reads the next block and returns its kind.
-    pub(super) fn next(&mut self) -> Result<u8, RestoreError> {
+    pub(crate) fn next(&mut self, input: &mut dyn Read) -> Result<u8, RestoreError> {
         let mut head = [0; BLOCK_HEAD_BYTES];
-        self.read_exact(&mut head)?;
+        self.read_exact(input, &mut head)?;
         let kind = head[0];
-        let length: [u8; 8] = head[1..9].try_into().expect("eight bytes");
+        let length = length_in(&head);
         let expected: [u8; 4] = head[9..].try_into().expect("four bytes");
         let limit = u64::from_le_bytes(length);
         self.length = if limit <= self.buffer.len() as u64 {
-            read_up_to(self.input, &mut self.buffer[..limit as usize])?
+            read_up_to(input, &mut self.buffer[..limit as usize])?
         } else {
             // Allocate memory while reading, and not by the length, which may be wrong.
             self.buffer.clear();
-            (&mut *self.input).take(limit).read_to_end(&mut self.buffer)?
+            input.take(limit).read_to_end(&mut self.buffer)?
         };
         self.offset += self.length as u64;
         if self.length as u64 != limit {
@@ -76,22 +82,26 @@ impl<'a> Blocks<'a> {
         Ok(kind)
     }
 
-    pub(super) fn end(&mut self) -> Result<(), RestoreError> {
+    pub(crate) fn end(&mut self, input: &mut dyn Read) -> Result<(), RestoreError> {
         let mut byte = [0];
-        match self.input.read(&mut byte)? {
+        match input.read(&mut byte)? {
             0 => Ok(()),
             _ => Err(self.damaged("there is data after the end")),
         }
     }
 
-    fn read_exact(&mut self, bytes: &mut [u8]) -> Result<(), RestoreError> {
-        self.input.read_exact(bytes).map_err(|error| match error.kind() {
+    fn read_exact(&mut self, input: &mut dyn Read, bytes: &mut [u8]) -> Result<(), RestoreError> {
+        input.read_exact(bytes).map_err(|error| match error.kind() {
             io::ErrorKind::UnexpectedEof => self.damaged("the snapshot ends too early"),
             _ => RestoreError::Io(error),
         })?;
         self.offset += bytes.len() as u64;
         Ok(())
     }
+}
+
+fn length_in(head: &[u8; BLOCK_HEAD_BYTES]) -> [u8; 8] {
+    head[1..9].try_into().expect("eight bytes")
 }
 
 /// Reads until `bytes` is full or the input ends. Returns the number of bytes.

@@ -17,6 +17,7 @@ mod segment;
 mod transfer;
 
 pub(crate) use page_uses::page_bytes;
+pub(crate) use saved::NewSegment;
 pub(crate) use transfer::{Moved, Transfer};
 
 use super::record::Record;
@@ -104,8 +105,6 @@ pub(crate) struct Arena {
     sparse_evicted: VecDeque<u32>,
     /// The closed segments whose values can be evicted, by their serial numbers.
     evictable: BTreeMap<u64, u32>,
-    /// The segments whose values are still in a snapshot, by their serial numbers.
-    deferred: BTreeMap<u64, u32>,
     /// The segments whose extents have pages with only obsolete values.
     untrimmed: BTreeSet<u32>,
     next_serial: u64,
@@ -132,7 +131,6 @@ impl Arena {
             sparse: VecDeque::new(),
             sparse_evicted: VecDeque::new(),
             evictable: BTreeMap::new(),
-            deferred: BTreeMap::new(),
             untrimmed: BTreeSet::new(),
             next_serial: 0,
             spare: Vec::new(),
@@ -219,13 +217,12 @@ impl Arena {
         head.clear();
         record.encode_head(&mut head);
         let value = record.value.unwrap_or_default().load();
-        let location = self.append_encoded(kind, record.main, &head, &value, value.len());
+        let location = self.append_encoded(kind, record.main, &head, &value);
         self.head = head;
         location
     }
 
-    /// Stores a valid record of revision `main` whose head is already encoded. If `value` is omitted,
-    /// its segment must be [deferred](Self::defer) before it is read.
+    /// Stores a valid record of revision `main` whose head is already encoded.
     #[inline]
     pub(crate) fn append_encoded(
         &mut self,
@@ -233,9 +230,8 @@ impl Arena {
         main: i64,
         head: &[u8],
         value: &[u8],
-        value_bytes: usize,
     ) -> Location {
-        let size = head.len() + value_bytes;
+        let size = head.len() + value.len();
         let (number, is_exclusive) = self.segment_with_space(kind, size);
         let segment = self.segment_mut(number);
         let Values::Open(values) = &mut segment.values else {
@@ -243,9 +239,9 @@ impl Arena {
         };
         values.extend_from_slice(value);
         let from = segment.value_bytes;
-        segment.value_bytes += value_bytes;
+        segment.value_bytes += value.len();
 
-        let location = self.add_head(number, main, head, from..from + value_bytes);
+        let location = self.add_head(number, main, head, from..from + value.len());
         self.sums.add(Sums { total: size, resident: value.len(), stored: 0 });
         if is_exclusive {
             self.close(number);
@@ -396,7 +392,6 @@ impl Arena {
             segment.evacuates = true;
             let serial = segment.serial;
             if matches!(segment.values, Values::Evicted(_)) {
-                self.deferred.remove(&serial);
                 self.sparse_evicted.push_back(number);
             } else {
                 self.evictable.remove(&serial);

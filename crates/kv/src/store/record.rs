@@ -98,6 +98,18 @@ impl<'a> Record<'a> {
         out.push(self.value.unwrap_or_default());
     }
 
+    /// The records that [`Self::encode`] has appended to a buffer.
+    pub(crate) fn all_in(mut bytes: &'a [u8]) -> impl Iterator<Item = Self> {
+        std::iter::from_fn(move || {
+            if bytes.is_empty() {
+                return None;
+            }
+            let (record, size) = Self::decode(bytes).expect("all records in memory are valid");
+            bytes = &bytes[size..];
+            Some(record)
+        })
+    }
+
     /// Decodes the record at the start of `bytes`, and returns its length. `None` if it is
     /// invalid, which is possible in snapshots.
     #[inline]

@@ -105,7 +105,12 @@ impl ValueBuffer {
         self.bytes.len()
     }
 
-    /// For adding other bytes.
+    pub(crate) fn clear(&mut self) {
+        self.bytes.clear();
+        self.missing.clear();
+    }
+
+    /// For adding other bytes. Evicted values that are not loaded yet are zeros.
     pub(crate) fn bytes_mut(&mut self) -> &mut Vec<u8> {
         &mut self.bytes
     }

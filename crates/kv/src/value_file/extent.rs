@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 /// A page of the file.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Page {
     pub(super) number: u32,
     pub(super) checksum: u32,
@@ -76,13 +76,14 @@ impl Extent {
         }
     }
 
-    /// Decodes an extent of `length` bytes at `at`, and advances that.
+    /// Decodes an extent of `length` bytes at `at`, and advances that. In a file that is in use, it must be the
+    /// result of a conversion.
     pub(crate) fn decode(
         file: &Arc<ValueFile>,
         length: usize,
         bytes: &[u8],
         at: &mut usize,
-    ) -> Option<Self> {
+    ) -> Option<Arc<Self>> {
         let (mut pages, mut is_kept) = (Vec::new(), Vec::new());
         for _ in 0..length.div_ceil(file.page_bytes) {
             let mut page = Page::default();
@@ -95,7 +96,13 @@ impl Extent {
             pages.push(page);
             is_kept.push(number.is_some());
         }
-        Some(Self::new(Arc::clone(file), pages.into(), is_kept.into(), length))
+
+        // Each page has one owner.
+        if let Some(first) = pages.first().filter(|_| file.is_open()) {
+            let converted = file.take_converted(first.number)?;
+            return (*converted.pages == *pages && converted.length == length).then_some(converted);
+        }
+        Some(Arc::new(Self::new(Arc::clone(file), pages.into(), is_kept.into(), length)))
     }
 
     /// Writes the kept pages of `values`.

@@ -15,11 +15,12 @@ use crate::value_storage::ValueStorage;
 use extent::Page;
 use free_pages::FreePages;
 use parking_lot::{Mutex, MutexGuard};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed, Ordering::SeqCst};
+use std::sync::{Arc, Weak};
 
 /// The most calls and pages in one step that returns disk space. Reads and the log's syncs may wait for them.
 const DISCARD_CALLS_MAX: usize = 64;
@@ -32,6 +33,8 @@ pub(crate) struct ValueFile {
     space: Mutex<Option<Space>>,
     /// The pages of dropped extents. Any thread drops extents, so this lock is never held for long.
     released: Mutex<Vec<u32>>,
+    /// The extents of [conversions](crate::conversion) that are not loaded yet, by their first pages.
+    converted: Mutex<BTreeMap<u32, Weak<Extent>>>,
     /// The number of pages in extents, and of the spare ones.
     used: AtomicU32,
     spare: AtomicU32,
@@ -60,6 +63,7 @@ impl ValueFile {
             page_bytes,
             space: Mutex::default(),
             released: Mutex::default(),
+            converted: Mutex::default(),
             used: AtomicU32::new(0),
             spare: AtomicU32::new(0),
             is_closed: AtomicBool::new(false),
@@ -68,13 +72,15 @@ impl ValueFile {
         }
     }
 
-    /// Begins to use the file, in which a loaded checkpoint refers to `extents`. All other pages are free.
+    /// Begins to use the file, in which a loaded checkpoint refers to `extents`. All other pages are free. It has no effect
+    /// on a file that is in use.
     pub(crate) fn open(&self, extents: &[Arc<Extent>]) -> io::Result<()> {
         let mut space = self.space.lock();
-        if space.is_some() {
-            return Err(io::Error::other("a checkpoint is loaded only at the start"));
-        }
-        self.open_with(&mut space, extents)
+        if space.is_some() { Ok(()) } else { self.open_with(&mut space, extents) }
+    }
+
+    fn is_open(&self) -> bool {
+        self.space.lock().is_some()
     }
 
     fn open_with(&self, space: &mut Option<Space>, extents: &[Arc<Extent>]) -> io::Result<()> {
@@ -101,7 +107,6 @@ impl ValueFile {
         // The extents of a checkpoint that could not be loaded have released their pages.
         self.released.lock().clear();
         self.publish(space.insert(Space { spare, holes: FreePages::default(), end }));
-        self.storage.clear_suspicion();
         Ok(())
     }
 
@@ -167,6 +172,25 @@ impl ValueFile {
         extent.write(values)?;
         self.has_unsynced.store(true, SeqCst);
         Ok(Arc::new(extent))
+    }
+
+    /// Writes all of `values`, for a checkpoint that this process will load.
+    pub(crate) fn write_converted(self: &Arc<Self>, values: &[u8]) -> io::Result<Arc<Extent>> {
+        let pages = values.len().div_ceil(self.page_bytes);
+        let extent = self.write(values, vec![true; pages].into())?;
+        if let Some(first) = extent.page_numbers().next() {
+            self.converted.lock().insert(first, Arc::downgrade(&extent));
+        }
+        Ok(extent)
+    }
+
+    fn take_converted(&self, first_page: u32) -> Option<Arc<Extent>> {
+        self.converted.lock().remove(&first_page)?.upgrade()
+    }
+
+    /// Forgets the extents of conversions that were never loaded, and are free.
+    pub(crate) fn forget_abandoned(&self) {
+        self.converted.lock().retain(|_, extent| extent.strong_count() > 0);
     }
 
     /// Takes the first free pages, so that the end of the file can become free.

@@ -2,7 +2,7 @@
 //! model.
 
 use crate::checkpoints::{load, save};
-use crate::deferred_values::restore_file;
+use crate::conversion::convert;
 use crate::eviction::{evicting, transfer_all};
 use crate::model::Model;
 use crate::random::Random;
@@ -60,7 +60,6 @@ fn many_random_histories_match_the_model() {
 
 fn compare_histories(hundreds: u64) {
     let (mut applied, mut refused, mut compactions, mut evicted_reads) = (0, 0, 0, 0);
-    let mut loads = 0;
     for seed in 0..100 * hundreds {
         let mut random = Random(seed);
         // With small segments a history spans several, which are freed while it runs.
@@ -107,7 +106,8 @@ fn compare_histories(hundreds: u64) {
         if seed % 5 == 0 {
             restored.restore(&mut &bytes[..]).expect("a whole snapshot");
         } else if seed % 5 < 4 {
-            restore_file(&mut restored, &bytes);
+            let converted = convert(&restored, &bytes, 1 + random.below(300) as usize).unwrap();
+            load(&mut restored, &converted.bytes).expect("a converted snapshot")();
         } else {
             load(&mut restored, &checkpoint.bytes).expect("a whole checkpoint")();
         }
@@ -121,13 +121,11 @@ fn compare_histories(hundreds: u64) {
             let command = random.command(model.revision);
             let expected = model.apply(&command);
             assert_eq!(apply(&mut restored, command.clone()), expected, "{command:?}, {context}");
-            loads += u64::from(random.one_in(2) && reader.load_values());
             reader.transfer_values();
         }
         check_events(&reader, &model, &context);
     }
     assert!(evicted_reads as u64 > 334 * hundreds, "{evicted_reads} reads of evicted values");
-    assert!(loads > 17 * hundreds, "{loads} segments were loaded from snapshots");
     assert!(applied > 1_000 * hundreds, "{applied} were applied");
     assert!(refused > 100 * hundreds, "{refused} were refused");
     assert!(compactions > 17 * hundreds, "{compactions} compactions");

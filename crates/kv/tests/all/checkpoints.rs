@@ -1,18 +1,19 @@
 //! A checkpoint gives the state at which it was frozen, whatever happens during and after it.
 
-use crate::deferred_values::restore_file;
 use crate::eviction::{assert_complete, evicting, fill, transfer_all, used_bytes};
 use crate::random::Random;
 use crate::support::{apply, do_compact, do_put, range, snapshot};
 use crate::value_disk::Disk;
 use driftless_kv::{Command, CompactionRequest, Store};
-use driftless_machine::{Checkpoint, Release, RestoreError, Snapshot, StateMachine};
+use driftless_machine::{
+    Checkpoint, CheckpointFiles, Conversion, Release, RestoreError, Snapshot, StateMachine,
+};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 pub struct Saved {
     pub bytes: Vec<u8>,
-    release: Release,
+    pub release: Release,
 }
 
 fn freeze(store: &mut Store) -> Checkpoint {
@@ -24,7 +25,11 @@ pub fn save(store: &mut Store) -> Saved {
 }
 
 fn try_save(store: &mut Store) -> std::io::Result<Saved> {
-    let (Checkpoint { mut content, release, .. }, mut bytes) = (freeze(store), Vec::new());
+    read(freeze(store))
+}
+
+pub fn read(Checkpoint { mut content, release, .. }: Checkpoint) -> std::io::Result<Saved> {
+    let mut bytes = Vec::new();
     loop {
         let before = bytes.len();
         if let Err(error) = content.read_chunk(1000, &mut bytes) {
@@ -51,13 +56,16 @@ struct Member {
     saving: Option<(Box<dyn Snapshot>, Saved, Vec<u8>)>,
     /// A slow reader, and what it must read.
     reading: Option<(Box<dyn Snapshot>, Vec<u8>)>,
+    /// A snapshot that arrives, and the number of its converted bytes.
+    receiving: Option<(Box<dyn Conversion>, Vec<u8>, usize)>,
     restarts: u64,
+    conversions: u64,
 }
 
 impl Member {
     fn step(&mut self, random: &mut Random) {
         let reader = self.store.reader();
-        match random.below(40) {
+        match random.below(42) {
             0..10 => drop(apply(&mut self.store, random.command(reader.revision()))),
             10..18 => {
                 let (key, value) = (format!("k{}", random.below(30)), random.below(1 << 40));
@@ -76,17 +84,50 @@ impl Member {
             26 => self.read(),
             27 if self.saved.len() > 1 => (self.saved.remove(0).0.release)(),
             28 if !self.saved.is_empty() && random.one_in(4) => self.restart(random),
-            29 if random.one_in(8) => self.receive_snapshot(),
-            30 => drop(reader.load_values()),
+            29 if random.one_in(8) => self.restore_snapshot(),
+            30..33 => self.receive(random),
             _ => self.save(),
         }
     }
 
-    fn receive_snapshot(&mut self) {
+    /// Ends the work on a state that is replaced.
+    fn abandon_state(&mut self) {
         self.saving.take().into_iter().for_each(|(_, saved, _)| (saved.release)());
         self.reading = None;
+    }
+
+    fn restore_snapshot(&mut self) {
+        self.abandon_state();
         let bytes = snapshot(&mut self.store, 1 << 20);
-        restore_file(&mut self.store, &bytes);
+        self.store.restore(&mut &bytes[..]).unwrap();
+    }
+
+    /// Takes a step of a transfer, which may be abandoned, or be stored without being loaded.
+    fn receive(&mut self, random: &mut Random) {
+        let Some((mut conversion, state, from)) = self.receiving.take() else {
+            let conversion = self.store.converter().begin(self.store.newest_version()).unwrap();
+            self.receiving = Some((conversion, snapshot(&mut self.store, 1 << 20), 0));
+            return;
+        };
+
+        let until = state.len().min(from + random.below(state.len() as u64) as usize);
+        if let Err(error) = conversion.write(&state[from..until]) {
+            return assert!(self.disk.is_full.load(Relaxed), "{error}");
+        }
+        if until < state.len() {
+            self.receiving = (!random.one_in(8)).then_some((conversion, state, until));
+            return;
+        }
+
+        let mut saved = read(conversion.finish().unwrap()).unwrap();
+        if random.one_in(3) {
+            self.abandon_state();
+            let release = load(&mut self.store, &saved.bytes).unwrap();
+            std::mem::replace(&mut saved.release, release)();
+            assert!(snapshot(&mut self.store, 1 << 20) == state, "the state is another one");
+            self.conversions += 1;
+        }
+        self.saved.push((saved, state));
     }
 
     fn read(&mut self) {
@@ -123,6 +164,7 @@ impl Member {
             self.saved.swap_remove(random.below(self.saved.len() as u64) as usize);
         drop(release);
         (self.saved, self.saving, self.reading) = (Vec::new(), None, None);
+        self.receiving = None;
         while self.store.reader().transfer_values() | self.store.reader().return_spare_pages() {}
 
         self.disk = self.disk.after_power_cut(random);
@@ -136,7 +178,7 @@ impl Member {
 }
 
 fn run_members(seeds: std::ops::Range<u64>) {
-    let mut restarts = 0;
+    let (mut restarts, mut conversions) = (0, 0);
     for seed in seeds.clone() {
         println!("seed {seed}");
         let mut random = Random(seed);
@@ -149,12 +191,15 @@ fn run_members(seeds: std::ops::Range<u64>) {
             saved: Vec::new(),
             saving: None,
             reading: None,
+            receiving: None,
             restarts: 0,
+            conversions: 0,
         };
         for _ in 0..1500 {
             member.step(&mut random);
         }
         restarts += member.restarts;
+        conversions += member.conversions;
 
         // No page is lost.
         member.disk.is_full.store(false, Relaxed);
@@ -165,12 +210,14 @@ fn run_members(seeds: std::ops::Range<u64>) {
             .map(|(saved, _)| saved)
             .chain(unfinished)
             .for_each(|it| (it.release)());
-        member.reading = None;
+        (member.reading, member.receiving) = (None, None);
         member.store.restore(&mut &snapshot(&mut Store::new(), 100)[..]).unwrap();
         while member.store.reader().return_spare_pages() {}
         assert_eq!((used_bytes(&member.store), member.disk.file_bytes()), (0, 0));
     }
-    assert!(restarts > 3 * seeds.count() as u64, "{restarts} restarts");
+    let least = 3 * seeds.count() as u64;
+    assert!(restarts > least, "{restarts} restarts");
+    assert!(conversions > least, "{conversions} conversions");
 }
 
 #[test]
@@ -282,14 +329,12 @@ fn a_checkpoint_right_after_a_compaction_is_repeated_on_a_full_disk() {
 }
 
 #[test]
-fn a_whole_snapshot_is_replaced_once_its_values_are_loaded() {
+fn a_whole_snapshot_is_replaced_by_a_checkpoint() {
     let (mut store, disk) = evicting(4096, 0);
     let reader = store.reader();
     fill(&mut store, 0..10_000);
     let bytes = snapshot(&mut store, 1 << 20);
-    restore_file(&mut store, &bytes);
-    assert!(!reader.needs_checkpoint(false));
-    while reader.load_values() {}
+    store.restore(&mut &bytes[..]).unwrap();
     assert!(reader.needs_checkpoint(false));
 
     let saved = save(&mut store);

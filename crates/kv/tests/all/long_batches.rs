@@ -48,11 +48,15 @@ fn commands_with_many_keys_are_declined_without_an_effect() {
 fn a_batch_does_not_wait_for_a_reader() {
     let mut store = Store::new();
     do_put(&mut store, "k", "v");
-    let (mut history, mut accepted) = (store.reader().history(), None);
-    let write = [Command::Put(put("k", "w"))];
+    let (reader, write) = (store.reader(), [Command::Put(put("k", "w"))]);
     // The function runs under the read lock.
+    let accepted = reader.point_if_cached(&range("k", ""), |_| accepts(&mut store, &write));
+    assert_eq!(accepted, Some(Ok(false)));
+
+    // A backup holds no lock while it reads its values.
+    let (mut history, mut accepted) = (reader.history(), None);
     while history.read(&mut |_| accepted = Some(accepts(&mut store, &write))).unwrap() {}
-    assert_eq!(accepted, Some(false));
+    assert_eq!(accepted, Some(true));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Damaged bytes cause an error or decode to something else; they never cause a panic.
 
 use crate::checkpoints::{load, save};
+use crate::checksums::correct_checksums;
 use crate::eviction::evicting;
 use crate::model::Model;
 use crate::random::Random;
@@ -238,26 +239,6 @@ fn a_snapshot_without_its_own_revision_is_refused() {
     correct_checksums(&mut bytes);
     let error = Store::new().restore(&mut &bytes[..]).unwrap_err();
     assert!(error.to_string().ends_with("the last revision is missing"), "{error}");
-}
-
-fn correct_checksums(bytes: &mut [u8]) {
-    let mut at = 12;
-    let mut number = 0_u64;
-    while at + 13 <= bytes.len() {
-        let length = u64::from_le_bytes(bytes[at + 1..at + 9].try_into().expect("eight bytes"));
-        let Some(until) =
-            usize::try_from(length).ok().and_then(|length| length.checked_add(at + 13))
-        else {
-            return;
-        };
-        let Some(payload) = bytes.get(at + 13..until) else { return };
-        let crc = crc32c::crc32c(&number.to_le_bytes());
-        let crc = crc32c::crc32c_append(crc, &bytes[at..at + 9]);
-        let crc = crc32c::crc32c_append(crc, payload);
-        bytes[at + 9..at + 13].copy_from_slice(&crc.to_le_bytes());
-        number += 1;
-        at = until;
-    }
 }
 
 /// Every member builds the response, and again when it replays its log.

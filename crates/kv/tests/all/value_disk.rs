@@ -14,7 +14,6 @@ pub struct Disk {
     pub reads: AtomicUsize,
     pub written_bytes: AtomicUsize,
     pub requests: AtomicUsize,
-    pub load_requests: AtomicUsize,
     pub is_full: AtomicBool,
     pub is_uncached: AtomicBool,
     pub is_suspect: AtomicBool,
@@ -111,14 +110,6 @@ impl ValueStorage for Disk {
 
     fn request_transfer(&self) {
         self.requests.fetch_add(1, Relaxed);
-    }
-
-    fn loads_later(&self) -> bool {
-        true
-    }
-
-    fn request_load(&self) {
-        self.load_requests.fetch_add(1, Relaxed);
     }
 
     fn value_lost(&self, error: io::Error) -> ! {

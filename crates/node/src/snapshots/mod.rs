@@ -1,6 +1,8 @@
 //! Snapshots: when they are taken and loaded.
 
 mod copies;
+mod incoming;
+mod reception;
 pub(crate) mod snapshot_port;
 mod streamed_copy;
 mod transfers;
@@ -12,6 +14,7 @@ pub(crate) use copies::CheckpointKind;
 use copies::Copies;
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, NodeId, Position, Time};
+use reception::Reception;
 use std::collections::BTreeMap;
 pub(crate) use transfers::{ChunkAck, ChunkSender, SnapshotRequest};
 use transfers::{Sending, Writing};
@@ -63,6 +66,7 @@ pub(crate) struct Snapshots {
     loading: Option<SnapshotMeta>,
     sending: BTreeMap<NodeId, Sending>,
     writing: Option<Writing>,
+    reception: Reception,
     /// A chunk that was not accepted, because a snapshot or another sender's chunk was being
     /// written: its sender, and the last entry of its snapshot.
     refused_chunk: Option<(ChunkSender, Position)>,
@@ -99,6 +103,7 @@ impl Snapshots {
             loading: None,
             sending: BTreeMap::new(),
             writing: None,
+            reception: Reception::Idle,
             refused_chunk: None,
             wanted: false,
             demanded: Index(0),
@@ -138,6 +143,12 @@ impl Snapshots {
         self.copies.as_ref().map(|copies| copies.kind)
     }
 
+    /// Whether the state machine has checkpoint files, although its state may not have shown the agreement yet.
+    fn may_have_checkpoint_files(&self) -> bool {
+        self.checkpoint_files_since.is_some()
+            || self.checkpoint_kind() == Some(CheckpointKind::File)
+    }
+
     /// Whether a copy needs no disk, and the state is there for it.
     pub(crate) fn can_stream(&self) -> bool {
         self.checkpoint_kind() == Some(CheckpointKind::File) && !self.must_load()
@@ -166,6 +177,7 @@ impl Snapshots {
     pub(crate) fn is_idle(&self) -> bool {
         self.sending.is_empty()
             && self.retry_at.is_none()
+            && self.reception == Reception::Idle
             && !self.copies.as_ref().is_some_and(|copies| copies.has_copy())
     }
 
@@ -174,9 +186,9 @@ impl Snapshots {
         self.must_load() || self.retry_at.is_some()
     }
 
-    /// Returns whether the pause after the last snapshot ends now.
+    /// Returns whether the pause after the last snapshot or chunk ends now.
     pub(crate) fn end_pause(&mut self, now: Time) -> bool {
-        self.retry_at.take_if(|at| *at <= now).is_some()
+        self.retry_at.take_if(|at| *at <= now).is_some() | self.reception.end_pause(now)
     }
 
     /// The state machine must load this snapshot before it does anything else.
@@ -279,7 +291,8 @@ impl Snapshots {
         let renews = is_renewal_wanted && (self.sending.is_empty() || low_space);
         let is_useful = enough || renews || self.is_needed(low_space);
         let is_stream_wanted = self.wanted && self.can_stream();
-        !self.is_saving() && (!self.is_paused() && is_useful || is_stream_wanted)
+        let may_begin = !self.is_paused() && !self.reception.delays_saving();
+        !self.is_saving() && (may_begin && is_useful || is_stream_wanted)
     }
 
     /// Whether a snapshot that is due can wait for this member's turn.

@@ -1,6 +1,7 @@
 //! Executes snapshot jobs, on the snapshot thread and in the simulator. A file contains the
 //! sidecar (its length, then its bytes), followed by the data of the state machine.
 
+use super::incoming::{Converted, Incoming};
 use super::streamed_copy::StreamedCopy;
 use crate::comparison::{ComparisonDone, ComparisonJob};
 use crate::port::{SnapshotChunk, SnapshotDone};
@@ -8,10 +9,13 @@ use bytes::Bytes;
 use driftless_log::{
     Disk, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotStore, SnapshotWriter,
 };
-use driftless_machine::{Checkpoint, Forkable, Release, Snapshot, StateMachine, SyncJob};
+use driftless_machine::{
+    Checkpoint, Converter, Forkable, Release, Snapshot, StateMachine, SyncJob,
+};
 use driftless_raft::{GroupId, NodeId, Position};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
+use std::sync::Arc;
 
 #[cfg(test)]
 mod tests;
@@ -29,11 +33,21 @@ pub struct SnapshotPort<D: Disk + Clone> {
     store: SnapshotStore<D>,
     group: GroupId,
     sending: BTreeMap<NodeId, OpenTransfer<D::File>>,
-    writing: Option<(u64, SnapshotWriter<D>)>,
+    /// The snapshot that is being received, and its maker.
+    writing: Option<(u64, Incoming<D>)>,
+    converter: Option<Arc<dyn Converter>>,
     /// If there is one, new transfers read it.
     streamed: Option<StreamedCopy>,
     /// The checkpoint files that a restart may load. The state machine keeps their data until they are released.
     checkpoints: Vec<(Position, Release)>,
+}
+
+/// The state with which a new member starts.
+pub enum FirstState<'a> {
+    /// A whole snapshot.
+    Snapshot(&'a mut dyn Snapshot),
+    /// A checkpoint whose data goes to the directory of that member.
+    Checkpoint(Checkpoint),
 }
 
 /// A snapshot that is being sent to a peer. Its file may have been removed meanwhile.
@@ -51,9 +65,15 @@ impl<D: Disk + Clone> SnapshotPort<D> {
             group,
             sending: BTreeMap::new(),
             writing: None,
+            converter: None,
             streamed: None,
             checkpoints: Vec::new(),
         }
+    }
+
+    /// From now on, received snapshots become checkpoint files, if `machine` has those.
+    pub fn convert_for(&mut self, machine: &mut impl StateMachine) {
+        self.converter = machine.checkpoint_files().map(|files| files.converter());
     }
 
     /// Saves the state of a frozen state machine.
@@ -100,10 +120,22 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         &mut self,
         meta: &SnapshotMeta,
         sidecar: &[u8],
-        Checkpoint { mut content, copy_bytes, release }: Checkpoint,
+        checkpoint: Checkpoint,
     ) -> SnapshotDone {
         self.make_room();
-        let writer = self.store.begin_checkpoint(self.group, meta, copy_bytes);
+        let result = self.write_checkpoint(meta, sidecar, checkpoint, |_| {});
+        SnapshotDone::Synced { result }
+    }
+
+    fn write_checkpoint(
+        &mut self,
+        meta: &SnapshotMeta,
+        sidecar: &[u8],
+        Checkpoint { mut content, copy_bytes, release }: Checkpoint,
+        set_pace: fn(&mut SnapshotWriter<D>),
+    ) -> Result<SnapshotMeta, String> {
+        let mut writer = self.store.begin_checkpoint(self.group, meta, copy_bytes);
+        writer.iter_mut().for_each(set_pace);
         let result = write_file(writer, meta, sidecar, content.as_mut());
 
         if result.is_ok() {
@@ -115,7 +147,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         } else {
             release();
         }
-        SnapshotDone::Synced { result }
+        result
     }
 
     fn is_surely_missing(&self, last: Position) -> bool {
@@ -150,15 +182,23 @@ impl<D: Disk + Clone> SnapshotPort<D> {
 
     /// Saves a snapshot for a member that has not started yet.
     pub fn save_first(
-        &self,
+        &mut self,
         meta: &SnapshotMeta,
         sidecar: &[u8],
         maker: u64,
-        frozen: &mut dyn Snapshot,
+        state: FirstState<'_>,
     ) -> Result<(), SaveError> {
-        let mut writer = self.store.begin(self.group, meta, maker)?;
-        writer.sync_rarely();
-        write_snapshot(writer, sidecar, frozen)
+        match state {
+            FirstState::Snapshot(frozen) => {
+                let mut writer = self.store.begin(self.group, meta, maker)?;
+                writer.sync_rarely();
+                write_snapshot(writer, sidecar, frozen)
+            }
+            FirstState::Checkpoint(checkpoint) => {
+                self.write_checkpoint(meta, sidecar, checkpoint, SnapshotWriter::sync_rarely)?;
+                Ok(())
+            }
+        }
     }
 
     /// Does a part of the work of `job`. Returns the result after the last part.
@@ -189,7 +229,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
             let release = files.load(&mut reader).map_err(|error| error.to_string())?;
             self.checkpoints.push((meta.last, release));
         } else {
-            machine.restore_file(Box::new(reader)).map_err(|error| error.to_string())?;
+            machine.restore(&mut reader).map_err(|error| error.to_string())?;
         }
         Ok(Some(sidecar))
     }
@@ -275,33 +315,40 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         offset: u64,
         bytes: &[u8],
         done: bool,
-    ) -> Result<(u64, bool), SnapshotError> {
+    ) -> Result<(u64, bool), SaveError> {
         let same = matches!(&self.writing, Some((by, writer))
             if *by == maker && writer.last() == meta.last);
         // Rule IS.2: create a new snapshot file for the first chunk, or resume the file of an
         // interrupted transfer.
         if !same {
             self.writing = None;
-            let mut writer = match self.store.resume(self.group, meta, maker)? {
-                Some(writer) => writer,
+            let file = match self.store.resume(self.group, meta, maker)? {
+                Some(file) => file,
                 None => self.store.begin(self.group, meta, maker)?,
             };
-            writer.sync_rarely();
-            self.writing = Some((maker, writer));
+            self.writing = Some((maker, Incoming::new(file, self.converter.clone())));
         }
         let (_, writer) = self.writing.as_mut().expect("it was inserted above");
         // Rule IS.3: write the data into the snapshot file at the given offset.
         if writer.received() != offset {
             return Ok((writer.received(), false));
         }
-        writer.write_chunk(bytes)?;
+        writer.write(bytes)?;
         let received = writer.received();
         // Rule IS.5: save the snapshot file, and discard any older or partial snapshot (older ones
         // once the log no longer needs them).
         if done && let Some((_, writer)) = self.writing.take() {
-            writer.finish()?;
+            self.complete(meta, writer)?;
         }
         Ok((received, done))
+    }
+
+    /// Makes a snapshot durable, after its last chunk.
+    fn complete(&mut self, meta: &SnapshotMeta, incoming: Incoming<D>) -> Result<(), SaveError> {
+        if let Some(Converted { sidecar, checkpoint }) = incoming.finish()? {
+            self.write_checkpoint(meta, &sidecar, checkpoint, SnapshotWriter::sync_rarely)?;
+        }
+        Ok(())
     }
 
     /// Removes the snapshots before `keep`. If this fails, the next call tries again.

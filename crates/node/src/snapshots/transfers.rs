@@ -1,7 +1,7 @@
 //! The snapshots that this member sends and receives (Figure 13, chunk by chunk).
 
 use super::window::{WINDOW_BYTES_MAX, Window};
-use super::{Saving, Snapshots};
+use super::{Reception, Saving, Snapshots};
 use crate::port::SnapshotChunk;
 use driftless_raft::{Index, NodeId, Position, Term, Time};
 use std::collections::VecDeque;
@@ -73,6 +73,8 @@ impl Snapshots {
     pub(crate) fn can_send(&self, least: Index) -> bool {
         match &self.copies {
             Some(copies) => copies.copy_covers(least),
+            // The file may be a checkpoint.
+            None if self.may_have_checkpoint_files() && self.must_load() => false,
             None => self.to_send().is_some_and(|newest| newest.last.index >= least),
         }
     }
@@ -137,6 +139,10 @@ impl Snapshots {
 
     /// Returns whether a received chunk can be written after those that wait for it.
     pub(crate) fn begin_writing(&mut self, sender: ChunkSender, chunk: &SnapshotChunk) -> bool {
+        if self.reception.ignores_chunks() {
+            return false;
+        }
+
         let is_busy = |writing: &Writing| {
             writing.sender != sender || writing.has_last_chunk || writing.bytes > WINDOW_BYTES_MAX
         };
@@ -150,6 +156,20 @@ impl Snapshots {
         writing.bytes += chunk.bytes.len() as u64;
         writing.has_last_chunk = chunk.done;
         true
+    }
+
+    /// A chunk was written. The transfer has stalled unless another one follows before `until`.
+    pub(crate) fn chunk_written(&mut self, until: Time, is_last: bool) {
+        if self.may_have_checkpoint_files() {
+            self.reception.chunk_written(until, is_last);
+        }
+    }
+
+    /// A chunk could not be written. A conversion is not tried again before `until`.
+    pub(crate) fn chunk_failed(&mut self, until: Time) {
+        if self.may_have_checkpoint_files() {
+            self.reception = Reception::Failed { until };
+        }
     }
 
     /// The first waiting chunk was written. Returns its sender.

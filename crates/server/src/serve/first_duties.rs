@@ -10,7 +10,6 @@ use crate::config::MemberConfig;
 use crate::service::Services;
 use driftless::{ClusterId, Handle, NodeId, Tls};
 use driftless_data_dir::data_dir::{DataDir, PendingRenewal};
-use driftless_data_dir::value_file::PostponedLoading;
 use driftless_kv::Store;
 use tokio::sync::oneshot;
 
@@ -23,17 +22,11 @@ pub(super) struct FirstDuties {
     /// Whether the member had data before this start.
     pub(super) had_data: bool,
     pub(super) renewal: Option<PendingRenewal>,
-    /// The values of the snapshot are loaded once the member serves.
-    pub(super) postponed_loading: Option<PostponedLoading>,
 }
 
 impl FirstDuties {
     /// Admits the calls of clients, says so through `serves`, and then does the work that they need not wait for.
-    pub(super) async fn run(
-        mut self,
-        services: Services<Handle<Store>>,
-        serves: oneshot::Sender<()>,
-    ) {
+    pub(super) async fn run(self, services: Services<Handle<Store>>, serves: oneshot::Sender<()>) {
         let backend = services.backend();
         if let Some(pending) = self.renewal {
             renew(backend, pending, &self.data_dir).await;
@@ -41,7 +34,6 @@ impl FirstDuties {
         wait_for_state(backend, self.config.corruption_check.before_serving).await;
         services.set_has_state(true);
         let _ = serves.send(());
-        self.postponed_loading = None;
 
         etcd::keep_files(&self.config, &self.data_dir);
         tokio::join!(

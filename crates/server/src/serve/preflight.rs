@@ -11,6 +11,7 @@ use crate::takeover::peers::{Peer, PeerReport, has_http_proxy, probe, report_of}
 use driftless::Tls;
 use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_data_dir::data_dir::{EtcdDir, Inventory, Stage};
+use driftless_data_dir::value_file;
 use driftless_takeover::{self as protocol, Files, Promise, Relation, View};
 use driftless_tls::differences_from_go;
 use std::collections::BTreeSet;
@@ -90,7 +91,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     if findings.check(check_files(config, &directory, &files)).is_some() {
         let loaded = retried(|| {
             let files = EtcdMember::open_beside_etcd(&directory.database(), &log)?;
-            files.load(&std::env::temp_dir(), true)
+            files.load(&value_file::temporary(&std::env::temp_dir()), true)
         });
         match loaded {
             Ok(state) => {

@@ -1,6 +1,7 @@
 //! Loads etcd's keys in the background. A member needs them to vote, and to become the donor.
 
 use driftless_backup::{Backup, BackupError, EtcdMember};
+use driftless_data_dir::value_file;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +29,7 @@ impl Loader {
         sleep_until(self.begins_at).await;
         let task = self.task.get_or_insert_with(|| {
             let (files, values) = (Arc::clone(&self.files), self.values.clone());
-            spawn_blocking(move || files.load_in_place(&values))
+            spawn_blocking(move || files.load_in_place(&value_file::temporary(&values)))
         });
         task.await.expect("loading does not panic")
     }

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use driftless_node::machine::{
-    Batch, CheckpointFiles, Durable, Failure, ReplyDigest, RestoreError, Snapshot, SnapshotFile,
-    StateMachine, SyncJob, Tick,
+    Batch, CheckpointFiles, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine,
+    SyncJob, Tick,
 };
 use std::any::Any;
 use std::io::Read;
@@ -150,10 +150,6 @@ macro_rules! forward_to_inner {
 
         fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
             self.inner.restore(snapshot)
-        }
-
-        fn restore_file(&mut self, file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
-            self.inner.restore_file(file)
         }
 
         fn checkpoint_files(&mut self) -> Option<&mut dyn CheckpointFiles> {

@@ -20,6 +20,7 @@ use clap::Args;
 use driftless_api as pb;
 use driftless_api::client::LeaseClient;
 use driftless_client::{Cluster, Error};
+use driftless_data_dir::value_file;
 use plan::{Change, Outcome, Scope};
 use serde_json::Map;
 use std::collections::HashMap;
@@ -157,7 +158,7 @@ impl RevertArguments {
             )));
         }
         let moment = moment::find(&backup, self.to_revision, self.to_time, "--to-revision")?;
-        let state = backup.load(moment, 0, &std::env::temp_dir(), true)?;
+        let state = backup.load(moment, 0, &value_file::temporary(&std::env::temp_dir()), true)?;
         Ok((Source::Backup(Box::new(state)), moment.revision))
     }
 }

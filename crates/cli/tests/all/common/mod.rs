@@ -103,6 +103,23 @@ pub(crate) fn has_etcd() -> bool {
     is_new
 }
 
+/// The program of the last release. If it is missing, the test is reported as skipped.
+pub(crate) fn last_release() -> Option<String> {
+    let release = Path::new(DRIFTLESS).with_file_name("../upgrade/driftless-44e09251");
+    if !release.exists() {
+        report_skipped("the last release is missing: `cargo xtask upgrade` builds it");
+        return None;
+    }
+    Some(release.to_str().expect("UTF-8").to_owned())
+}
+
+/// `serve` with another program, which gets these arguments first.
+pub(crate) fn run_by(program: &str, arguments: &[&str], serve: &Command) -> Command {
+    let mut other = command(program);
+    other.args(arguments).args(serve.get_args());
+    other
+}
+
 /// Whether a process runs and is not a zombie.
 pub(crate) fn is_alive(pid: i32) -> bool {
     let state = if Path::new("/proc/self/stat").exists() {

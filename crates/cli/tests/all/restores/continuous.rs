@@ -6,6 +6,7 @@ use super::{damage, for_seeds};
 use crate::common::{Process, driftless, eventually, failed, is_alive, signal, succeeded};
 use driftless_backup::Backup;
 use driftless_backup::continuous::BackupDirectory;
+use driftless_data_dir::value_file;
 use fastrand::Rng;
 use rustix::process::Signal;
 use std::fs;
@@ -166,7 +167,7 @@ fn check_moments(model: &Model, path: &Path) -> usize {
         let Ok(moment) = directory.at_revision(revision) else { continue };
         let by_time = directory.at_time(moment.time_ms).ok();
         for moment in by_time.into_iter().chain([moment]) {
-            match directory.load(moment, 0, &std::env::temp_dir(), false) {
+            match directory.load(moment, 0, &value_file::temporary(&std::env::temp_dir()), false) {
                 Ok(backup) => {
                     assert_eq!(backup.revision(), moment.revision);
                     model.assert_had(&backup.reader());
@@ -176,7 +177,9 @@ fn check_moments(model: &Model, path: &Path) -> usize {
                 }
             }
         }
-        restored += usize::from(directory.load(moment, 0, &std::env::temp_dir(), false).is_ok());
+        restored += usize::from(
+            directory.load(moment, 0, &value_file::temporary(&std::env::temp_dir()), false).is_ok(),
+        );
     }
     restored
 }
@@ -219,7 +222,9 @@ fn check_damage(model: &Model, directory: &Path, random: &mut Rng) {
 fn last(directory: &Path) -> Result<Backup, String> {
     let directory = BackupDirectory::open(directory).map_err(|error| error.to_string())?;
     let moment = directory.last().map_err(|error| error.to_string())?;
-    directory.load(moment, 0, &std::env::temp_dir(), false).map_err(|error| error.to_string())
+    directory
+        .load(moment, 0, &value_file::temporary(&std::env::temp_dir()), false)
+        .map_err(|error| error.to_string())
 }
 
 fn verify(directory: &Path) -> Result<(), String> {

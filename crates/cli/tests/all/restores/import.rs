@@ -7,6 +7,7 @@ use super::{damage, for_seeds};
 use base64::Engine as _;
 use driftless_api as pb;
 use driftless_backup::{Backup, BackupError, LoadOptions};
+use driftless_data_dir::value_file;
 use driftless_etcd_files::bbolt::{Entry, Planner, Writer};
 use driftless_etcd_files::schema::{self, KeyValue, Lease, Member, Meta, RawAuth, RevisionKey};
 use driftless_etcd_files::wal::{HardState, LogEntry, Metadata};
@@ -82,7 +83,7 @@ fn import(directory: &Path, log: &[u8]) -> Result<Backup, BackupError> {
     fs::create_dir_all(&folder).unwrap();
     let file = folder.join("0000000000000000-0000000000000000.wal");
     fs::write(file, [log, &vec![0; 70_000]].concat()).unwrap();
-    Backup::of_data_directory(directory, &LoadOptions::default(), &std::env::temp_dir())
+    Backup::of_data_directory(directory, &LoadOptions::default(), &value_file::temporary(directory))
 }
 
 /// A write-ahead log, and the state after each of its entries.

@@ -14,7 +14,7 @@ mod slow_sync;
 mod store;
 
 use crate::common::cluster::Cluster;
-use crate::common::{Process, eventually};
+use crate::common::{Process, eventually, run_by};
 use expectation::Expected;
 use std::process::Command;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -77,13 +77,6 @@ fn make_leader(cluster: &Cluster, name: &str) {
         cluster.run(&["move-leader", name]);
         (cluster.leader() == name).then_some(())
     });
-}
-
-/// `serve` with another program, which gets these arguments first.
-fn run_by(program: &str, arguments: &[&str], serve: &Command) -> Command {
-    let mut command = crate::common::command(program);
-    command.args(arguments).args(serve.get_args());
-    command
 }
 
 /// Repeats an action with pauses, until it is dropped.

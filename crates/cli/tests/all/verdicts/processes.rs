@@ -3,11 +3,10 @@
 use super::expectation::{Expected, client_of_all};
 use super::{NAMES, TIMING, run_by, three, three_with, together};
 use crate::common::cluster::Cluster;
-use crate::common::{Client, DRIFTLESS, Process, eventually, failed, report_skipped, signal};
+use crate::common::{Client, Process, eventually, failed, last_release, signal};
 use driftless_diagnosis::Cause::{Down, Hung, MixedVersions, Unstable};
 use rustix::process::Signal;
 use serde_json::Value;
-use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
@@ -114,11 +113,7 @@ fn hung(name: &str) {
 }
 
 fn mixed_versions() {
-    let release = Path::new(DRIFTLESS).with_file_name("../upgrade/driftless-44e09251");
-    if !release.exists() {
-        return report_skipped("the last release is missing: `cargo xtask upgrade` builds it");
-    }
-    let release = release.to_str().expect("UTF-8");
+    let Some(release) = &last_release() else { return };
     let adapt =
         |_: &_, name: &str, serve| if name == "n3" { run_by(release, &[], &serve) } else { serve };
     let mut cluster = three_with(&[], adapt);

@@ -53,19 +53,38 @@ impl Arena {
             .map(|(location, _, next)| &heads[location.offset()..next])
     }
 
-    /// Encodes a segment whose values are in the file. Returns the number of records, and the extent that they need.
+    /// The place of a segment's values in the file of the store.
+    pub(crate) fn extent(&self, number: u32) -> Option<Arc<Extent>> {
+        self.segment(number).extent.clone()
+    }
+
+    /// Writes the values of a segment to the file of another store.
+    pub(crate) fn copy_values(
+        &self,
+        number: u32,
+        file: &Arc<ValueFile>,
+    ) -> io::Result<Arc<Extent>> {
+        let segment = self.segment(number);
+        let needed = segment.needed_pages();
+        match &segment.values {
+            Values::Closed(values) => file.write(values, needed),
+            Values::Evicted(stored) => file.write(&stored.read_all(segment.value_bytes), needed),
+            Values::Open(_) => unreachable!("a checkpoint closes its segments"),
+        }
+    }
+
+    /// Encodes a segment whose values are in `extent`. Returns the number of records.
     pub(crate) fn encode_segment(
         &self,
         (number, kind): (u32, Kind),
+        extent: Option<&Extent>,
         revision: i64,
         out: &mut Vec<u8>,
-    ) -> (u64, Option<Arc<Extent>>) {
+    ) -> u64 {
         let segment = self.segment(number);
-        out.push(u8::from(kind == Kind::Log));
-        put_varint(out, super::page_bytes(self.segment_bytes) as u64);
-        put_varint(out, segment.value_bytes as u64);
+        encode_start(kind, self.segment_bytes, segment.value_bytes, out);
         if segment.value_bytes > 0 {
-            segment.extent.as_ref().expect("the values were written").encode(out);
+            extent.expect("the values were written").encode(out);
         }
 
         let mut records = 0;
@@ -73,7 +92,7 @@ impl Arena {
             out.extend_from_slice(head);
             records += 1;
         }
-        (records, segment.extent.clone())
+        records
     }
 
     /// Adds an encoded segment, and passes each of its records to `accept`. Returns its extent.
@@ -141,6 +160,59 @@ impl Arena {
     }
 }
 
+/// A segment for a checkpoint, which is in no arena.
+pub(crate) struct NewSegment {
+    segment_bytes: usize,
+    kind: Kind,
+    heads: Vec<u8>,
+    values: Vec<u8>,
+}
+
+impl NewSegment {
+    pub(crate) fn new(segment_bytes: usize) -> Self {
+        Self { segment_bytes, kind: Kind::Settled, heads: Vec::new(), values: Vec::new() }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.heads.is_empty()
+    }
+
+    /// Whether a record of `size` bytes may follow. An empty segment takes any record.
+    pub(crate) fn has_space(&self, kind: Kind, size: usize) -> bool {
+        let fits = self.heads.len() + self.values.len() + size <= self.segment_bytes;
+        self.is_empty() || kind == self.kind && fits
+    }
+
+    pub(crate) fn push(&mut self, kind: Kind, head: &[u8], value: &[u8]) {
+        assert!(self.has_space(kind, head.len() + value.len()));
+        self.kind = kind;
+        self.heads.extend_from_slice(head);
+        self.heads.extend_from_slice(&(self.values.len() as u32).to_le_bytes());
+        self.values.extend_from_slice(value);
+    }
+
+    pub(crate) fn values(&self) -> &[u8] {
+        &self.values
+    }
+
+    /// Encodes the segment, whose values are in `extent`, and empties it.
+    pub(crate) fn take_encoded(&mut self, extent: &Extent) -> Vec<u8> {
+        let mut out = Vec::new();
+        encode_start(self.kind, self.segment_bytes, self.values.len(), &mut out);
+        extent.encode(&mut out);
+        out.append(&mut self.heads);
+        self.values.clear();
+        out
+    }
+}
+
+/// Encodes the fields before the pages.
+fn encode_start(kind: Kind, segment_bytes: usize, value_bytes: usize, out: &mut Vec<u8>) {
+    out.push(u8::from(kind == Kind::Log));
+    put_varint(out, super::page_bytes(segment_bytes) as u64);
+    put_varint(out, value_bytes as u64);
+}
+
 /// The kind of an encoded segment, the length of its values, its extent, and its records.
 fn decode_start<'a>(
     bytes: &'a [u8],
@@ -153,7 +225,7 @@ fn decode_start<'a>(
     }
     let value_bytes = i32::try_from(get_varint(bytes, &mut at)?).ok()? as usize;
     let extent = Extent::decode(file, value_bytes, bytes, &mut at)?;
-    Some((kind, value_bytes, Arc::new(extent), &bytes[at..]))
+    Some((kind, value_bytes, extent, &bytes[at..]))
 }
 
 /// The record at the start of `bytes` with an empty value, the length of its head, and the place of its value.

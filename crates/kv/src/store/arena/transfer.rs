@@ -19,7 +19,7 @@ const SPARE_MAX: usize = 4;
 pub(crate) enum Transfer {
     /// `needed` is `None` if the file has them already. Without `evicts`, they also stay in memory.
     Store { segment: u32, values: Arc<Vec<u8>>, needed: Option<Box<[bool]>>, evicts: bool },
-    /// Before an evacuation, or from a snapshot. `length` is `None` if no value is needed any more.
+    /// Before an evacuation. `length` is `None` if no value is needed any more.
     ReadBack { segment: u32, stored: Arc<dyn StoredValues>, length: Option<usize> },
 }
 
@@ -33,12 +33,6 @@ pub(crate) enum Moved {
 }
 
 impl Transfer {
-    /// The stored values that it reads.
-    pub(crate) fn source(&self) -> Option<Arc<dyn StoredValues>> {
-        let Self::ReadBack { stored, .. } = self else { return None };
-        Some(Arc::clone(stored))
-    }
-
     pub(crate) fn writes(&self) -> bool {
         matches!(self, Self::Store { needed: Some(_), .. })
     }
@@ -100,26 +94,6 @@ impl Arena {
         (self.sums.resident > resident_bytes_max).then(|| self.transfer(*number, true))
     }
 
-    /// Sets the source for the omitted values of a closed segment.
-    pub(crate) fn defer(&mut self, number: u32, stored: Arc<dyn StoredValues>) {
-        let segment = self.segment_mut(number);
-        if segment.value_bytes > 0 {
-            segment.values = Values::Evicted(stored);
-            let serial = segment.serial;
-            self.evictable.remove(&serial);
-            self.deferred.insert(serial, number);
-        }
-    }
-
-    pub(crate) fn has_deferred(&self) -> bool {
-        !self.deferred.is_empty()
-    }
-
-    /// The transfer that loads the oldest deferred values.
-    pub(crate) fn next_deferred(&self) -> Option<Transfer> {
-        self.deferred.first_key_value().map(|(_, number)| self.transfer(*number, false))
-    }
-
     /// The next transfer that a closed segment needs before a checkpoint can refer to it.
     pub(crate) fn transfer_to_file(&self, number: u32) -> Option<Transfer> {
         let segment = self.segment(number);
@@ -134,8 +108,8 @@ impl Arena {
                 Transfer::Store { segment: number, values: Arc::clone(values), needed, evicts }
             }
             Values::Evicted(stored) => {
-                let length =
-                    (segment.live > 0 || !segment.evacuates).then_some(segment.value_bytes);
+                assert!(segment.evacuates, "only an evacuation reads a whole segment back");
+                let length = (segment.live > 0).then_some(segment.value_bytes);
                 Transfer::ReadBack { segment: number, stored: Arc::clone(stored), length }
             }
             Values::Open(_) => unreachable!("an open segment is neither evicted nor evacuated"),
@@ -167,8 +141,6 @@ impl Arena {
         if let Some(at) = self.sparse_evicted.iter().position(|sparse| *sparse == number) {
             self.sparse.extend(self.sparse_evicted.remove(at));
         }
-        let serial = self.segment(number).serial;
-        self.evictable.extend(self.deferred.remove_entry(&serial));
         if let Moved::Read(values) = moved {
             self.change(number, |segment| segment.values = Values::Closed(Arc::new(values)));
         }

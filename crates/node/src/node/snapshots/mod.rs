@@ -104,6 +104,7 @@ impl Node {
             SnapshotDone::WriteFailed { error, .. } => {
                 // The sender gets no answer, and the leader tries again.
                 self.snapshots.end_writing();
+                self.snapshots.chunk_failed(moment.now.after(self.options.raft.snapshot_stall_us));
                 actions.push(Action::Report(Report::SnapshotFailed(error)));
                 self.request_refused_chunk(actions);
             }

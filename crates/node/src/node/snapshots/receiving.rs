@@ -49,6 +49,7 @@ impl Node {
         actions: &mut Vec<Action>,
     ) {
         let Some(sender) = self.snapshots.end_writing() else { return };
+        self.snapshots.chunk_written(moment.now.after(self.options.raft.snapshot_stall_us), done);
 
         // Rule IS.4: reply and wait for more data chunks, unless this was the last one.
         if done {

@@ -6,7 +6,7 @@ use crate::random::hash_bytes;
 use bytes::Bytes;
 use driftless_host::{Machine, erased_with};
 use driftless_node::machine::{
-    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, SnapshotFile, StateMachine, Tick,
+    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine, Tick,
 };
 use driftless_node::raft::Index;
 use std::io::Read;
@@ -156,9 +156,5 @@ impl StateMachine for SharedMachine {
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
         self.lock().machine.restore(snapshot)
-    }
-
-    fn restore_file(&mut self, file: Box<dyn SnapshotFile>) -> Result<(), RestoreError> {
-        self.lock().machine.restore_file(file)
     }
 }

@@ -61,11 +61,13 @@ impl Cluster<'_> {
         if self.members[&id].join.is_some() {
             node.add_itself();
         }
+        let mut snapshots = SnapshotPort::new(store, GROUP);
+        snapshots.convert_for(&mut machine);
         Ok(Program::Single(Box::new(SingleMember {
             node,
             log,
             machine,
-            snapshots: SnapshotPort::new(store, GROUP),
+            snapshots,
             applied,
             applied_through,
             log_queue: VecDeque::new(),
