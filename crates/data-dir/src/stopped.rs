@@ -1,6 +1,6 @@
 //! [`StoppedMember`]: the log and the store of a member that does not run.
 
-use crate::value_file;
+use crate::value_file::{self, Verification};
 use driftless::internal::RealDisk;
 use driftless::raft::{HardState, Index, Membership, Position};
 use driftless::{Members, OpenError};
@@ -40,6 +40,16 @@ pub struct StoppedMember {
 impl StoppedMember {
     /// Opens the log in `files`, and loads its snapshot. The values of later entries go to free pages of the value file.
     pub fn open(files: &Path) -> Result<Self, StoppedError> {
+        Self::open_with(files, Verification::IfSuspect)
+    }
+
+    /// Like [`Self::open`], for a caller that reads all values. It fails if one is damaged, whereas a later read would end
+    /// the process.
+    pub fn open_and_verify(files: &Path) -> Result<Self, StoppedError> {
+        Self::open_with(files, Verification::Always)
+    }
+
+    fn open_with(files: &Path, verification: Verification) -> Result<Self, StoppedError> {
         if !RealDisk::is_at(files) {
             return Err(OpenError::NotFound.into());
         }
@@ -50,7 +60,8 @@ impl StoppedMember {
             return Err(damaged(format!("entry {position} is damaged")));
         }
         let mut store = Store::new();
-        store.keep_values_in(value_file::of_stopped_member(files), RESIDENT_BYTES_MAX);
+        store
+            .keep_values_in(value_file::of_stopped_member(files, verification), RESIDENT_BYTES_MAX);
         let snapshots = SnapshotStore::open(disk).map_err(OpenError::Io)?;
         let mut snapshots = SnapshotPort::new(snapshots, found.group);
         let mut sidecar = driftless::Bytes::new();

@@ -168,7 +168,10 @@ fn recovery_hint(failure: &NodeFailure) -> String {
              others have their current data, and no other process runs as this member, {REPLACE})"
         ),
         StopReason::SecondCluster { .. } => format!(" (to return, {REPLACE})"),
-        StopReason::SnapshotUnusable(_) => format!(" (if the others have a leader, {REPLACE})"),
+        StopReason::SnapshotUnusable(_) => format!(
+            " (if this is the only member, restore a backup: see docs/guides/backup.md. If the others \
+             have a leader, {REPLACE})"
+        ),
         StopReason::LeaderLacksCommitted { .. } => {
             " (stop all members, and see docs/guides/backup.md#copies-of-all-volumes)".to_owned()
         }

@@ -82,6 +82,11 @@ pub enum HandBackError {
     /// The member cannot be translated as it is, but can once it has run in its cluster.
     #[error("{0}. {RETRY}")]
     Unsettled(String),
+    /// The log or the store is damaged.
+    #[error(
+        "{0}. If this is the only member, restore a backup. Otherwise, the others can repair it. {RETRY}"
+    )]
+    Damaged(String),
     /// etcd has nothing like this member or cluster. The text has the remedy.
     #[error("{0}")]
     Unsupported(&'static str),
@@ -113,7 +118,7 @@ impl From<StoppedError> for HandBackError {
     fn from(error: StoppedError) -> Self {
         match error {
             StoppedError::Open(error) => Self::Open(error),
-            StoppedError::Damaged(why) => Self::Unsettled(why),
+            StoppedError::Damaged(why) => Self::Damaged(why),
         }
     }
 }
@@ -140,7 +145,7 @@ pub fn hand_back(root: &Path, options: &HandBackOptions) -> Result<HandedBack, H
              this one (docs/operators/upgrades.md)",
         ));
     }
-    let mut member = StoppedMember::open(&directory.files())?;
+    let mut member = StoppedMember::open_and_verify(&directory.files())?;
     let stopped_at = Instant::now();
     check_log(&member)?;
     member.apply_committed()?;

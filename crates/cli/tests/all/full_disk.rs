@@ -204,6 +204,7 @@ fn a_migration_refuses_no_write_with_the_space_that_its_guide_asks_for() {
     }
     for name in names {
         migration.cluster.process(name).expect("serving clients");
+        migration.cluster.expect_ready(name);
     }
 
     // Without a checkpoint, a member may still need space for its values.

@@ -115,7 +115,15 @@ fn a_single_member_names_its_damaged_or_missing_file_and_keeps_it() {
     damage(&cluster, "n1");
     let report = String::from_utf8_lossy(&verify(&cluster, "n1").stdout).into_owned();
     assert!(report.contains("PROBLEM") && report.contains("driftless/values at byte"), "{report}");
-    assert!(failed(&refused(), 1).contains("driftless/values at byte"));
+    for output in
+        [driftless(["hand-back", cluster.data_dir("n1").to_str().expect("UTF-8")]), refused()]
+    {
+        let text = failed(&output, 1);
+        assert!(
+            text.contains("driftless/values at byte") && text.contains("restore a backup"),
+            "{text}"
+        );
+    }
     assert_eq!(fs::read(&path).expect("it stays").len(), intact.len());
 
     fs::remove_file(&path).expect("it exists");

@@ -40,8 +40,9 @@ pub(crate) fn of_new_member(files: &Path) -> Values {
 }
 
 /// The file of the stopped member whose directory `files` the caller has locked, or else a temporary one.
-pub(crate) fn of_stopped_member(files: &Path) -> Values {
-    let kind = if files.join(VALUES).exists() { Kind::OfStoppedMember } else { Kind::Temporary };
+pub(crate) fn of_stopped_member(files: &Path, verification: Verification) -> Values {
+    let exists = files.join(VALUES).exists();
+    let kind = if exists { Kind::OfStoppedMember(verification) } else { Kind::Temporary };
     Arc::new(ValueFile::new(files, kind))
 }
 
@@ -50,10 +51,17 @@ pub(crate) fn to_verify(files: &Path) -> Values {
     Arc::new(ValueFile::new(files, Kind::ToVerify))
 }
 
+/// When the load of a checkpoint reads all values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Verification {
+    IfSuspect,
+    Always,
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     OfServer,
-    OfStoppedMember,
+    OfStoppedMember(Verification),
     OfNewMember,
     ToVerify,
     Temporary,
@@ -83,7 +91,7 @@ impl ValueFile {
             Kind::Temporary if creates => tempfile::tempfile_in(&self.directory)?,
             Kind::Temporary => return Err(io::ErrorKind::NotFound.into()),
             Kind::ToVerify => File::open(self.directory.join(VALUES))?,
-            Kind::OfServer | Kind::OfStoppedMember | Kind::OfNewMember => {
+            Kind::OfServer | Kind::OfStoppedMember(_) | Kind::OfNewMember => {
                 let mut options = OpenOptions::new();
                 let options = options.read(true).write(true).create(creates).mode(0o600);
                 let file = options.open(self.directory.join(VALUES))?;
@@ -194,7 +202,8 @@ impl ValueStorage for ValueFile {
     fn value_lost(&self, error: io::Error) -> ! {
         // A command may be half applied, so no other thread may continue either.
         if matches!(self.kind, Kind::Temporary | Kind::OfNewMember) {
-            log::error!("cannot read a value from {error}. Check that disk");
+            // Only the server has a logger.
+            eprintln!("driftless: cannot read a value from {error}. Check that disk");
             std::process::exit(1)
         }
 
@@ -209,8 +218,8 @@ impl ValueStorage for ValueFile {
                  damaged ones by the store of another member"
             );
         } else {
-            log::error!(
-                "cannot read a value from {error}. Repeat the command, which then verifies all values first"
+            eprintln!(
+                "driftless: cannot read a value from {error}. Repeat the command, which then verifies all values first"
             );
         }
         if let Err(error) = marked {
@@ -220,11 +229,12 @@ impl ValueStorage for ValueFile {
     }
 
     fn is_suspect(&self) -> bool {
-        self.kind == Kind::ToVerify || self.directory.join(SUSPECT).exists()
+        matches!(self.kind, Kind::ToVerify | Kind::OfStoppedMember(Verification::Always))
+            || self.directory.join(SUSPECT).exists()
     }
 
     fn clear_suspicion(&self) {
-        if matches!(self.kind, Kind::OfServer | Kind::OfStoppedMember) {
+        if matches!(self.kind, Kind::OfServer | Kind::OfStoppedMember(_)) {
             // If the file stays, the next start verifies the values again.
             let _ = fs::remove_file(self.directory.join(SUSPECT));
         }

@@ -14,14 +14,16 @@ fn the_file_of_a_member_is_private_and_is_created_by_the_first_write() {
     file.sync().unwrap();
     assert_eq!(directory.path().join(VALUES).metadata().unwrap().mode() & 0o777, 0o600);
     let mut value = [0; 5];
-    of_stopped_member(directory.path()).read_at(&mut value, 4096).unwrap();
+    of_stopped_member(directory.path(), Verification::IfSuspect).read_at(&mut value, 4096).unwrap();
     assert_eq!(&value, b"value");
 }
 
 #[test]
 fn a_tool_leaves_no_file() {
     let directory = tempfile::tempdir().unwrap();
-    for file in [temporary(directory.path()), of_stopped_member(directory.path())] {
+    for file in
+        [temporary(directory.path()), of_stopped_member(directory.path(), Verification::IfSuspect)]
+    {
         file.write_at(b"value", 0).unwrap();
         assert_eq!(file.length().unwrap(), 5);
         assert_eq!(directory.path().read_dir().unwrap().count(), 0);
