@@ -2,6 +2,8 @@
 //!
 //! A real process ends when a read fails, and the next one verifies all values. Here, a process reads from its own
 //! copy of the file, as from the kernel's cache, and every start verifies. So a start finds any page that was lost.
+//!
+//! A real process also ends when a sync fails. Here, its machine loses power.
 
 use driftless_kv::{Reader, Store, ValueStorage};
 use driftless_node::log::memory::{MemoryDisk, MemoryFile};
@@ -83,6 +85,15 @@ impl ValueFile {
         }
         Ok(file.insert(opened))
     }
+
+    fn try_sync(&self) -> io::Result<()> {
+        let OpenFile { file, cache, unwritten, late } = &mut *self.lock();
+        let file = self.open(file)?;
+        for range in std::mem::replace(late, std::mem::take(unwritten)) {
+            file.write_at(cache.get(range.clone()).unwrap_or_default(), range.start as u64)?;
+        }
+        if self.fault == Some(SyncFault::Skipped) { Ok(()) } else { file.sync() }
+    }
 }
 
 impl ValueStorage for ValueFile {
@@ -119,12 +130,11 @@ impl ValueStorage for ValueFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let OpenFile { file, cache, unwritten, late } = &mut *self.lock();
-        let file = self.open(file)?;
-        for range in std::mem::replace(late, std::mem::take(unwritten)) {
-            file.write_at(cache.get(range.clone()).unwrap_or_default(), range.start as u64)?;
-        }
-        if self.fault == Some(SyncFault::Skipped) { Ok(()) } else { file.sync() }
+        self.try_sync().inspect_err(|_| {
+            // The power fails during the next call.
+            self.disk.power_cut_after(0);
+            let _ = self.disk.sync_directory("");
+        })
     }
 
     fn discard(&self, range: Range<u64>) {
@@ -155,4 +165,28 @@ impl ValueStorage for ValueFile {
     }
 
     fn clear_suspicion(&self) {}
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use driftless_node::machine::CheckpointFiles as _;
+    use driftless_node::machine::{AppliedPosition, Batch, StateMachine as _};
+
+    #[test]
+    fn no_process_continues_after_a_failed_sync() {
+        let (mut store, disk) = (Store::new(), MemoryDisk::new());
+        attach(&store, &disk, None, &mut Random::new(0));
+        let put =
+            driftless_kv::PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
+        let commands = &[driftless_kv::Command::Put(put).encode()];
+        let through = AppliedPosition { term: 1, index: 1 };
+        store.apply(&Batch { through, commands, sidecar: &|_| bytes::Bytes::new() });
+
+        // The first sync is that of the directory.
+        disk.fail_syncs_after(1, 1);
+        let mut checkpoint = store.freeze().content;
+        assert!((0..10).any(|_| checkpoint.read_chunk(1000, &mut Vec::new()).is_err()));
+        assert!(disk.is_off());
+    }
 }
