@@ -5,7 +5,6 @@
 #[path = "../../../../crates/kv/tests/all/checksums.rs"]
 mod checksums;
 #[path = "../../../../crates/kv/tests/all/random.rs"]
-#[expect(dead_code, reason = "the tests of the store use the rest")]
 mod random;
 #[path = "../../../../crates/kv/tests/all/value_disk.rs"]
 mod value_disk;
