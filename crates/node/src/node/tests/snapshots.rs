@@ -44,31 +44,6 @@ fn snapshots_of_a_large_state_stay_in_proportion_to_the_log() {
 }
 
 #[test]
-fn no_checkpoint_ends_a_conversion_that_advances() {
-    let options = frequent_snapshots(NodeId(1));
-    let receiver = |has_checkpoint_files| {
-        let mut snapshots = Snapshots::new(None);
-        if has_checkpoint_files {
-            snapshots.use_checkpoint_files_since(0);
-            snapshots.use_version(0);
-        }
-        snapshots.count(1, 1);
-        snapshots.chunk_written(Time(10), false);
-        snapshots
-    };
-    let is_due_after = |event: fn(&mut Snapshots)| {
-        let mut snapshots = receiver(true);
-        event(&mut snapshots);
-        snapshots.due(&options, true)
-    };
-    assert!(!is_due_after(|snapshots| _ = snapshots.end_pause(Time(9))));
-    assert!(is_due_after(|snapshots| assert!(snapshots.end_pause(Time(10)))));
-    assert!(is_due_after(|snapshots| snapshots.chunk_written(Time(20), true)));
-    assert!(is_due_after(|snapshots| snapshots.chunk_failed(Time(20))));
-    assert!(receiver(false).due(&options, true), "other members do not wait");
-}
-
-#[test]
 fn a_snapshot_of_a_large_state_does_not_wait_if_it_is_needed() {
     let options = frequent_snapshots(NodeId(1));
     let is_due = |low_space, cause: &dyn Fn(&mut Snapshots)| {

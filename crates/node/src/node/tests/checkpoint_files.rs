@@ -1,0 +1,81 @@
+//! The transfers of a member whose state machine has checkpoint files.
+
+use super::snapshots::frequent_snapshots;
+use crate::port::SnapshotChunk;
+use crate::snapshots::{ChunkSender, Snapshots};
+use bytes::Bytes;
+use driftless_log::SnapshotMeta;
+use driftless_raft::{Index, Membership, NodeId, Position, Term, Time};
+
+#[test]
+fn no_checkpoint_ends_a_conversion_that_advances() {
+    let options = frequent_snapshots(NodeId(1));
+    let receiver = |has_checkpoint_files| {
+        let mut snapshots = Snapshots::new(None);
+        if has_checkpoint_files {
+            snapshots.use_checkpoint_files_since(0);
+            snapshots.use_version(0);
+        }
+        snapshots.count(1, 1);
+        snapshots.chunk_written(Time(10), false);
+        snapshots
+    };
+    let is_due_after = |event: fn(&mut Snapshots)| {
+        let mut snapshots = receiver(true);
+        event(&mut snapshots);
+        snapshots.due(&options, true)
+    };
+    assert!(!is_due_after(|snapshots| _ = snapshots.end_pause(Time(9))));
+    assert!(is_due_after(|snapshots| assert!(snapshots.end_pause(Time(10)))));
+    assert!(is_due_after(|snapshots| snapshots.chunk_written(Time(20), true)));
+    assert!(is_due_after(|snapshots| snapshots.chunk_failed(Time(20))));
+    assert!(receiver(false).due(&options, true), "other members do not wait");
+}
+
+#[test]
+fn a_failed_conversion_is_repeated_only_after_a_pause() {
+    let sender = ChunkSender { from: NodeId(2), term: Term(1), leader: NodeId(2) };
+    let meta = snapshot_at(5);
+    let chunk = SnapshotChunk { meta, maker: 2, offset: 0, bytes: Bytes::new(), done: false };
+    let mut receiver = Snapshots::new(None);
+    receiver.use_checkpoint_files_since(0);
+    receiver.chunk_failed(Time(20));
+    assert!(!receiver.begin_writing(sender, &chunk));
+
+    // This chunk was queued before the failure.
+    receiver.chunk_written(Time(15), false);
+    receiver.end_pause(Time(19));
+    assert!(!receiver.begin_writing(sender, &chunk));
+    assert_eq!(receiver.take_refused_chunk(), None, "a request would restart the transfer at once");
+
+    receiver.end_pause(Time(20));
+    assert!(receiver.begin_writing(sender, &chunk));
+
+    let mut without_conversions = Snapshots::new(None);
+    without_conversions.chunk_failed(Time(20));
+    assert!(without_conversions.begin_writing(sender, &chunk));
+}
+
+#[test]
+fn a_file_that_may_be_a_checkpoint_is_not_sent_before_it_is_loaded() {
+    for may_be_checkpoint in [true, false] {
+        let mut snapshots = Snapshots::new(Some(snapshot_at(5)));
+        if may_be_checkpoint {
+            snapshots.use_checkpoint_files_since(1);
+        }
+        snapshots.request_load(snapshot_at(5));
+        assert_eq!(snapshots.can_send(Index(5)), !may_be_checkpoint);
+
+        let due = snapshots.take_due_load().unwrap();
+        snapshots.begin_loading(due);
+        assert_eq!(snapshots.can_send(Index(5)), !may_be_checkpoint);
+
+        // The loaded state has no agreement, so the file is a whole snapshot.
+        snapshots.end_loading();
+        assert!(snapshots.can_send(Index(5)));
+    }
+}
+
+fn snapshot_at(index: u64) -> SnapshotMeta {
+    SnapshotMeta { last: Position::new(1, index), membership: Membership::default() }
+}
