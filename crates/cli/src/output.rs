@@ -56,7 +56,7 @@ fn write_stdout(bytes: &[u8]) -> io::Result<()> {
 /// Like [`print_bytes`] for each item, with few system calls.
 pub(crate) fn print_each<T>(
     items: impl IntoIterator<Item = T>,
-    bytes_of: impl Fn(T) -> Vec<u8>,
+    mut bytes_of: impl FnMut(T) -> Vec<u8>,
 ) -> Result<(), Failure> {
     print_buffered(|out| items.into_iter().try_for_each(|item| out.write_all(&bytes_of(item))))
 }
@@ -76,6 +76,14 @@ pub(crate) fn print_json_lines(
             out.write_all(b"\n")
         })
     })
+}
+
+/// The JSON that [`print_json`] prints, without the newline.
+pub(crate) fn json_bytes(value: &Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut serializer = Serializer::with_formatter(&mut bytes, SafeForTerminals);
+    value.serialize(&mut serializer).expect("a value can be written to memory");
+    bytes
 }
 
 /// Compact JSON that also escapes the control characters which JSON allows.
@@ -130,20 +138,40 @@ impl Table {
     }
 }
 
-/// Prints a [`Table`] that may be too large to copy. `cells_of` is called twice for each item.
-pub(crate) fn print_table<T, const COLUMNS: usize>(
-    indent: &str,
-    headings: [&str; COLUMNS],
-    items: &[T],
-    cells_of: impl Fn(&T) -> [String; COLUMNS],
-) -> Result<(), Failure> {
-    let rows = || {
-        let rest = items.iter().map(|item| cells_of(item).map(escaped));
-        std::iter::once(headings.map(str::to_owned)).chain(rest)
-    };
-    let mut widths = Widths::default();
-    rows().for_each(|row| widths.fit(&row));
-    print_each(rows(), |row| widths.line(indent, &row).into_bytes())
+/// A [`Table`] that may be too large to copy, and is printed in parts. A later part can widen the columns.
+pub(crate) struct LongTable<const COLUMNS: usize> {
+    indent: &'static str,
+    headings: [&'static str; COLUMNS],
+    widths: Widths,
+    rows: usize,
+}
+
+impl<const COLUMNS: usize> LongTable<COLUMNS> {
+    pub(crate) fn new(indent: &'static str, headings: [&'static str; COLUMNS]) -> Self {
+        Self { indent, headings, widths: Widths::default(), rows: 0 }
+    }
+
+    /// The headings are printed with the first row. `cells_of` is called twice for each item.
+    pub(crate) fn print<T>(
+        &mut self,
+        items: &[T],
+        cells_of: impl Fn(&T) -> [String; COLUMNS],
+    ) -> Result<(), Failure> {
+        let headings = (self.rows == 0 && !items.is_empty()).then_some(self.headings);
+        let rows = || {
+            let rest = items.iter().map(|item| cells_of(item).map(escaped));
+            headings.map(|it| it.map(str::to_owned)).into_iter().chain(rest)
+        };
+        self.rows += items.len();
+
+        rows().for_each(|row| self.widths.fit(&row));
+        print_each(rows(), |row| self.widths.line(self.indent, &row).into_bytes())
+    }
+
+    /// The number of printed rows, without the headings.
+    pub(crate) fn rows(&self) -> usize {
+        self.rows
+    }
 }
 
 fn escaped(cell: String) -> String {

@@ -2,7 +2,7 @@
 
 use super::key_requests::{Del, Get};
 use crate::failure::Failure;
-use crate::output::{insert_bytes, print, print_each, print_table, readable};
+use crate::output::{LongTable, insert_bytes, json_bytes, print, print_each, readable};
 use crate::write_out::is_simple;
 use driftless_api as pb;
 use driftless_api::escape::escape_within_lines;
@@ -10,25 +10,66 @@ use serde::{Serialize, Serializer};
 use serde_json::{Map, Value, json};
 use std::io::IsTerminal as _;
 
+const HEADINGS: [&str; 5] = ["KEY", "VALUE", "CREATE REVISION", "MOD REVISION", "VERSION"];
+
 pub(super) fn print_get(get: &Get, answer: &pb::RangeResponse) -> Result<(), Failure> {
-    let kvs = &answer.kvs;
-    if get.count {
-        print(&format!("{}\n", answer.count))
-    } else if get.value_only {
-        print_each(kvs, |kv| [&kv.value[..], b"\n"].concat())
-    } else if is_simple() {
-        print_simple(kvs)
-    } else if get.keys_only {
-        print_each(kvs, |kv| format!("{}\n", shown(&kv.key)).into_bytes())
-    } else if kvs.is_empty() {
-        if get.keys.is_one_key() { Ok(()) } else { print("no keys\n") }
-    } else {
-        print_keys("", kvs)?;
-        let left = answer.count - kvs.len() as i64;
-        match answer.more {
-            false => Ok(()),
-            true if get.has_filter() => print("and more keys (--limit)\n"),
-            true => print(&format!("and {left} more keys (--limit)\n")),
+    let mut output = GetOutput::new(get);
+    output.print_keys(&answer.kvs)?;
+    output.finish(answer)
+}
+
+/// The text of a response to `get`, whose keys can arrive in parts.
+pub(super) struct GetOutput<'a> {
+    get: &'a Get,
+    form: Form,
+}
+
+enum Form {
+    Count,
+    Values,
+    Simple,
+    Keys,
+    Table(LongTable<5>),
+}
+
+impl<'a> GetOutput<'a> {
+    pub(super) fn new(get: &'a Get) -> Self {
+        let form = match () {
+            () if get.count => Form::Count,
+            () if get.value_only => Form::Values,
+            () if is_simple() => Form::Simple,
+            () if get.keys_only => Form::Keys,
+            () => Form::Table(LongTable::new("", HEADINGS)),
+        };
+        Self { get, form }
+    }
+
+    pub(super) fn print_keys(&mut self, kvs: &[pb::KeyValue]) -> Result<(), Failure> {
+        match &mut self.form {
+            Form::Count => Ok(()),
+            Form::Values => print_each(kvs, |kv| [&kv.value[..], b"\n"].concat()),
+            Form::Simple => print_simple(kvs),
+            Form::Keys => print_each(kvs, |kv| format!("{}\n", shown(&kv.key)).into_bytes()),
+            Form::Table(table) => table.print(kvs, cells),
+        }
+    }
+
+    /// `last` is the last part, whose keys are printed.
+    pub(super) fn finish(self, last: &pb::RangeResponse) -> Result<(), Failure> {
+        let rows = match self.form {
+            Form::Count => return print(&format!("{}\n", last.count)),
+            Form::Values | Form::Simple | Form::Keys => return Ok(()),
+            Form::Table(table) => table.rows() as i64,
+        };
+
+        if rows == 0 {
+            if self.get.keys.is_one_key() { Ok(()) } else { print("no keys\n") }
+        } else if !last.more {
+            Ok(())
+        } else if self.get.has_filter() {
+            print("and more keys (--limit)\n")
+        } else {
+            print(&format!("and {} more keys (--limit)\n", last.count - rows))
         }
     }
 }
@@ -43,7 +84,7 @@ pub(super) fn print_put(answer: &pb::PutResponse, revision: i64) -> Result<(), F
         [] => Ok(()),
         previous => {
             print("previous value:\n")?;
-            print_keys("  ", previous)
+            print_table(previous)
         }
     }
 }
@@ -54,7 +95,7 @@ pub(super) fn print_del(answer: &pb::DeleteRangeResponse, revision: i64) -> Resu
         return print_simple(&answer.prev_kvs);
     }
     print(&format!("{} deleted at revision {revision}\n", answer.deleted))?;
-    if answer.prev_kvs.is_empty() { Ok(()) } else { print_keys("  ", &answer.prev_kvs) }
+    print_table(&answer.prev_kvs)
 }
 
 /// A line for each key and each value. A program gets their bytes, and a terminal only text.
@@ -92,6 +133,29 @@ fn serialize_kvs<S: Serializer>(kvs: &[pb::KeyValue], serializer: S) -> Result<S
 
 pub(super) fn get_json(answer: &pb::RangeResponse, revision: i64) -> GetJson<'_> {
     GetJson { count: answer.count, kvs: &answer.kvs, more: answer.more, revision }
+}
+
+/// The fields of [`GetJson`] for a response in parts. The keys come first, because only the last part has the others.
+pub(super) struct JsonInParts {
+    separator: &'static [u8],
+}
+
+impl JsonInParts {
+    pub(super) fn begin() -> Result<Self, Failure> {
+        print(r#"{"kvs":["#)?;
+        Ok(Self { separator: b"" })
+    }
+
+    pub(super) fn print_keys(&mut self, kvs: &[pb::KeyValue]) -> Result<(), Failure> {
+        print_each(kvs, |kv| {
+            [std::mem::replace(&mut self.separator, b","), &json_bytes(&kv_json(kv))].concat()
+        })
+    }
+
+    pub(super) fn finish(last: &pb::RangeResponse, revision: i64) -> Result<(), Failure> {
+        let pb::RangeResponse { count, more, .. } = last;
+        print(&format!("],\"count\":{count},\"more\":{more},\"revision\":{revision}}}\n"))
+    }
 }
 
 pub(super) fn put_json(answer: &pb::PutResponse, revision: i64) -> Value {
@@ -135,17 +199,18 @@ pub(super) fn event_line(event: &pb::Event) -> String {
     }
 }
 
-fn print_keys(indent: &str, kvs: &[pb::KeyValue]) -> Result<(), Failure> {
-    let headings = ["KEY", "VALUE", "CREATE REVISION", "MOD REVISION", "VERSION"];
-    print_table(indent, headings, kvs, |kv| {
-        [
-            readable(&kv.key),
-            readable(&kv.value),
-            kv.create_revision.to_string(),
-            kv.mod_revision.to_string(),
-            kv.version.to_string(),
-        ]
-    })
+fn print_table(kvs: &[pb::KeyValue]) -> Result<(), Failure> {
+    LongTable::new("  ", HEADINGS).print(kvs, cells)
+}
+
+fn cells(kv: &pb::KeyValue) -> [String; 5] {
+    [
+        readable(&kv.key),
+        readable(&kv.value),
+        kv.create_revision.to_string(),
+        kv.mod_revision.to_string(),
+        kv.version.to_string(),
+    ]
 }
 
 pub(super) fn kv_json(kv: &pb::KeyValue) -> Value {

@@ -1,13 +1,17 @@
 //! `get`, `put` and `del`.
 
 use super::Connection;
-use super::key_output::{del_json, get_json, print_del, print_get, print_put, put_json};
+use super::key_output::{
+    GetOutput, JsonInParts, del_json, get_json, print_del, print_put, put_json,
+};
 use super::key_requests::{Del, Get, Put};
 use super::leases::failure_with_lease;
+use super::range_parts::Part;
 use crate::failure::{Context, Failure};
 use crate::output::{notify, print_json};
 use bytes::Bytes;
 use clap::Args;
+use driftless_api::RangeResponse;
 use driftless_api::client::KvClient;
 use std::io::{IsTerminal as _, Read as _};
 use std::time::Duration;
@@ -66,25 +70,38 @@ pub(super) async fn get(GetArguments { get, connection }: &GetArguments) -> Resu
     }
     let cluster = connection.cluster()?;
     let key = get.keys.name();
-    let answer = cluster
-        .read(&format!("get {key}"), async |channel| {
-            let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
-            client.range(cluster.request(get.request())).await
-        })
-        .await?
-        .into_inner();
-    let revision = answer.header.map_or(0, |header| header.revision);
-    if connection.json {
-        print_json(&get_json(&answer, revision))?;
+    let what = format!("get {key}");
+    let mut part = Part::first(&cluster, &what, &get.request()).await?;
+
+    if !connection.json {
+        let mut output = GetOutput::new(get);
+        output.print_keys(&part.response.kvs)?;
+        while part.advance(&cluster, &what).await? {
+            output.print_keys(&part.response.kvs)?;
+        }
+        output.finish(&part.response)?;
+    } else if part.is_last() {
+        print_json(&get_json(&part.response, revision_of(&part.response)))?;
     } else {
-        print_get(get, &answer)?;
+        let mut output = JsonInParts::begin()?;
+        output.print_keys(&part.response.kvs)?;
+        while part.advance(&cluster, &what).await? {
+            output.print_keys(&part.response.kvs)?;
+        }
+        JsonInParts::finish(&part.response, revision_of(&part.response))?;
     }
-    if answer.count == 0 && get.keys.is_one_key() && !get.count {
+
+    if part.response.count == 0 && get.keys.is_one_key() && !get.count {
+        let revision = revision_of(&part.response);
         return Err(Failure::Absent(format!(
             "key {key:?} does not exist (at revision {revision})"
         )));
     }
     Ok(())
+}
+
+fn revision_of(response: &RangeResponse) -> i64 {
+    response.header.map_or(0, |header| header.revision)
 }
 
 pub(super) async fn put(PutArguments { put, connection }: &PutArguments) -> Result<(), Failure> {

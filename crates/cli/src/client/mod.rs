@@ -16,6 +16,7 @@ mod locks;
 mod login;
 mod members;
 mod pages;
+mod range_parts;
 mod revert;
 mod status;
 mod tls;

@@ -25,6 +25,7 @@ mod leader_changes;
 mod lease_expiry;
 mod leases;
 mod locks;
+mod long_ranges;
 mod maintenance;
 mod members;
 mod memory;
