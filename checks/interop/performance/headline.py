@@ -11,7 +11,7 @@ from pathlib import Path
 
 import chart
 import markdown
-from sizes import LATENCIES, LATENCY_MAX_MS, holds, is_served, largest, nodes_of
+from sizes import LATENCIES, LATENCY_MAX_MS, Row, holds, largest, nodes_of
 
 ROOT = Path(__file__).resolve().parents[3]
 PAGE, README, CHART = "docs/benchmarks/results.md", "README.md", "docs/images/kubernetes.svg"
@@ -27,8 +27,16 @@ def row(label: str, best: Callable[[list[float]], float], figure: Callable[[str]
     return markdown.row([label, *cells, ratio]) + "\n"
 
 
+def compared_sizes(sizes: list[Row]) -> tuple[int, int]:
+    """The smallest size that etcd misses, and the largest that Driftless holds. Coarse sizes then favour etcd."""
+    missed = [nodes_of(it) for it in sizes if it["server"] == "etcd" and not holds(it)]
+    if not missed:
+        raise LookupError("the Kubernetes workload has no size at which etcd misses the bound")
+    return min(missed), largest(sizes, "Driftless", holds)
+
+
 def rows(page: str) -> list[str]:
-    sizes = markdown.find_table(page, LATENCIES[0])
+    missed, held = compared_sizes(markdown.find_table(page, LATENCIES[0]))
     failovers = {(it["server"], nodes_of(it)): it for it in markdown.find_table(page, "slowest event, ms")}
     our_tool = markdown.find_table(page, "CPU time per request, µs: etcd")
     etcd_tool = markdown.find_table(page, "99%, ms: etcd")
@@ -55,8 +63,7 @@ def rows(page: str) -> list[str]:
         row(f"{puts}: our generator", max, rate(our_tool, "put")),
         row(f"{gets}: etcd's benchmark tool", max, rate(etcd_tool, "linearizable range of one key")),
         row(f"{gets}: our generator", max, rate(our_tool, "linearizable get")),
-        row(within, max, lambda server: largest(sizes, server, holds)),
-        row("nodes of that workload, without an error", max, lambda server: largest(sizes, server, is_served)),
+        markdown.row([within, f"under {missed:,}", f"**{held:,}**", markdown.cell(held / missed)]) + "\n",
         row(f"pause of writes after the leader is killed, {nodes:,} nodes", min, pause, " ms"),
         row("memory of the leader, 100,000 keys", min, memory, " MiB"),
     ]
@@ -64,10 +71,10 @@ def rows(page: str) -> list[str]:
 
 def generate(page: str, readme: str) -> dict[str, str]:
     sizes = markdown.find_table(page, LATENCIES[0])
+    missed, held = compared_sizes(sizes)
     description = (
-        f"The latency of a generated Kubernetes workload is under {LATENCY_MAX_MS} ms "
-        f"at {largest(sizes, 'etcd', holds):,} nodes with etcd, "
-        f"and at {largest(sizes, 'Driftless', holds):,} with Driftless"
+        f"The latency of a generated Kubernetes workload exceeds {LATENCY_MAX_MS} ms at {missed:,} nodes with etcd, "
+        f"and is below that at {held:,} with Driftless"
     )
     for pattern, text in (
         (r"(\| Driftless \| ratio \|\n\|---\|--:\|--:\|--:\|\n)(?:\|.*\n)+", "".join(rows(page))),
