@@ -56,5 +56,5 @@ def draw(table: Sequence[Row]) -> str:
             dot = f'<circle cx="{left}" cy="{top}" r="2.5" fill="{colour}"/>'
             parts.append(dot if is_served(row) else f'<path d="M{left - 5} {top - 5}l10 10m0 -10l-10 10"/>')
         points = " ".join(f"{left},{top}" for left, top in line)
-        parts += [f'<polyline points="{points}"/>', "</g>", text(left - 12, top - 6, server, "end", colour)]
+        parts += [f'<polyline points="{points}"/>', "</g>", text(left + 16, low + 28, server, "end", colour)]
     return "\n".join([*parts, "</svg>", ""])
