@@ -18,12 +18,18 @@ fn with_long_range() -> Cluster {
 #[test]
 fn the_parts_of_a_range_look_like_one_response() {
     let cluster = with_long_range();
-    // A range with a filter or another order is one response.
+    // A range in another order is one response.
     let whole = |options: &[&'static str]| [&GET[..], options, &["--sort-by=version"]].concat();
     let in_parts = |options: &[&'static str]| [&GET[..], options].concat();
 
-    for options in [&["--limit=450"][..], &["--value-only"], &["-w", "simple"]] {
+    for (options, lines, end) in [
+        (&["--limit=450"][..], 452, "\nand 50 more keys (--limit)\n"),
+        (&["--value-only"], 500, "\n"),
+        (&["-w", "simple"], 1000, "\n"),
+    ] {
         let output = cluster.exec(&in_parts(options));
+        assert_eq!(output.lines().count(), lines, "{options:?}");
+        assert!(output.ends_with(end), "{options:?}");
         assert!(output.len() > 45_000_000, "{options:?}");
         assert!(output == cluster.exec(&whole(options)), "{options:?}");
     }
