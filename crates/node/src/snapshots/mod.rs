@@ -3,6 +3,7 @@
 mod copies;
 mod incoming;
 mod reception;
+mod retention;
 pub(crate) mod snapshot_port;
 mod streamed_copy;
 mod transfers;
@@ -15,6 +16,7 @@ use copies::Copies;
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, NodeId, Position, Time};
 use reception::Reception;
+use retention::Retention;
 use std::collections::BTreeMap;
 pub(crate) use transfers::{ChunkAck, ChunkSender, SnapshotRequest};
 use transfers::{Sending, Writing};
@@ -32,6 +34,9 @@ const LOW_SPACE_FACTOR: u64 = 16;
 /// `SMALL_STATE_BYTES`.
 const AMPLIFICATION_MAX: u64 = 2;
 const SMALL_STATE_BYTES: u64 = 16 << 20;
+/// A checkpoint file is cheap if the entries since the previous one are this many times as large. The log then needs only
+/// this fraction of its usual size.
+const CHEAP_FACTOR: u64 = 4;
 /// A snapshot is postponed until this many times the usual entries are applied, at most.
 const POSTPONED_MAX: u64 = 2;
 /// The bytes that an entry counts besides its payload. They limit the entries that a restart
@@ -67,6 +72,7 @@ pub(crate) struct Snapshots {
     sending: BTreeMap<NodeId, Sending>,
     writing: Option<Writing>,
     reception: Reception,
+    retention: Retention,
     /// A chunk that was not accepted, because a snapshot or another sender's chunk was being
     /// written: its sender, and the last entry of its snapshot.
     refused_chunk: Option<(ChunkSender, Position)>,
@@ -104,6 +110,7 @@ impl Snapshots {
             sending: BTreeMap::new(),
             writing: None,
             reception: Reception::Idle,
+            retention: Retention::default(),
             refused_chunk: None,
             wanted: false,
             demanded: Index(0),
@@ -289,7 +296,8 @@ impl Snapshots {
         let enough = self.are_intervals_over(options, intervals, 1) && self.is_in_proportion(1);
         let is_renewal_wanted = self.copies.as_ref().is_some_and(|copies| copies.is_renewal_wanted);
         let renews = is_renewal_wanted && (self.sending.is_empty() || low_space);
-        let is_useful = enough || renews || self.is_needed(low_space);
+        let is_cheap = self.sending.is_empty() && self.is_checkpoint_cheap(options);
+        let is_useful = enough || renews || is_cheap || self.is_needed(low_space);
         let is_stream_wanted = self.wanted && self.can_stream();
         let may_begin = !self.is_paused() && !self.reception.delays_saving();
         !self.is_saving() && (may_begin && is_useful || is_stream_wanted)
@@ -327,6 +335,14 @@ impl Snapshots {
         self.failures > 0 || log_bytes / times >= state_bytes / AMPLIFICATION_MAX
     }
 
+    /// Whether a checkpoint file costs little for the log that it frees, which excludes the entries that are retained.
+    fn is_checkpoint_cheap(&self, options: &NodeOptions) -> bool {
+        self.checkpoint_kind() == Some(CheckpointKind::File)
+            && self.entries_since > options.retained_entries
+            && self.bytes_since >= options.snapshot_every_bytes / CHEAP_FACTOR
+            && self.bytes_since / CHEAP_FACTOR >= self.state_bytes
+    }
+
     /// Whether a witness should compact its log now, which costs a record.
     pub(crate) fn due_as_witness(&self, options: &NodeOptions, low_space: bool) -> bool {
         self.are_intervals_over(options, 1, if low_space { LOW_SPACE_FACTOR } else { 1 })
@@ -355,6 +371,7 @@ impl Snapshots {
         if kind == Saving::Copy {
             self.copies.iter_mut().for_each(|copies| copies.copy_begun());
         } else {
+            self.retention.count(self.bytes_since);
             (self.bytes_since, self.entries_since) = (0, 0);
             self.copies.iter_mut().for_each(|copies| copies.checkpoint_begun());
         }
@@ -389,6 +406,11 @@ impl Snapshots {
         self.newest_is_lost = false;
         self.failures = 0;
         self.is_wanted_by_log = false;
+    }
+
+    /// A checkpoint file was saved at `last`. Returns the entry up to which none is retained for followers.
+    pub(crate) fn checkpoint_file_saved(&mut self, last: Index, options: &NodeOptions) -> Index {
+        self.retention.saved(last, options)
     }
 
     /// A snapshot of the state machine was saved. Returns whether it was taken to free space. The

@@ -103,7 +103,7 @@ options! {
         INITIAL_CORRUPT_CHECK: bool = "initial-corrupt-check", default "false";
         /// the same as the gate CompactHashCheck
         COMPACT_HASH_CHECK_ENABLED: bool = "compact-hash-check-enabled", default "false";
-        /// number of entries between snapshots, or 256 MiB of them; a store with many keys waits for more
+        /// number of entries between snapshots, or 64 to 256 MiB of them; a store with many keys waits for more
         SNAPSHOT_COUNT: u64 = "snapshot-count", value "ENTRIES", default "1000000",
             expected "a number of entries";
         /// number of entries to keep after a snapshot, for slow followers

@@ -163,8 +163,14 @@ impl Node {
 
         actions.push(Action::Report(Report::SnapshotSaved { last }));
         self.snapshots.set_newest(meta);
-        // After a restart, a follower that is a little behind must not need a copy. Nor must it after a renewal.
-        let previous = if is_early || previous == last.index { Index(0) } else { previous };
+        let previous = match self.snapshots.checkpoint_kind() {
+            Some(CheckpointKind::File) => {
+                self.snapshots.checkpoint_file_saved(last.index, &self.options)
+            }
+            // After a restart, a follower that is a little behind must not need a copy.
+            _ if is_early || previous == last.index => Index(0),
+            _ => previous,
+        };
         self.compact_after_snapshot(moment, previous, last.index, frees_space, actions);
     }
 

@@ -1,11 +1,55 @@
-//! The transfers of a member whose state machine has checkpoint files.
+//! The checkpoints and transfers of a member whose state machine has checkpoint files.
 
 use super::snapshots::frequent_snapshots;
-use crate::port::SnapshotChunk;
+use crate::port::{NodeOptions, SnapshotChunk};
 use crate::snapshots::{ChunkSender, Snapshots};
 use bytes::Bytes;
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Membership, NodeId, Position, Term, Time};
+
+#[test]
+fn a_cheap_checkpoint_shortens_the_log_early() {
+    let options = NodeOptions::new(NodeId(1));
+    let mib_until_due = |is_agreed, file_mib: u64, entry_bytes| {
+        let mut snapshots = Snapshots::new(None);
+        snapshots.use_checkpoint_files_since(1);
+        snapshots.use_version(u32::from(is_agreed));
+        snapshots.set_state_bytes(file_mib << 20);
+        let mut bytes = 0;
+        while !snapshots.due(&options, false) {
+            snapshots.count(1, entry_bytes);
+            bytes += entry_bytes;
+        }
+        bytes >> 20
+    };
+    assert_eq!(mib_until_due(true, 1, 4096), 64);
+    assert_eq!(mib_until_due(true, 25, 4096), 100);
+    assert_eq!(mib_until_due(true, 100, 4096), 256);
+    assert_eq!(mib_until_due(true, 1, 16 << 10), 156, "followers keep their 10,000 entries");
+    assert_eq!(mib_until_due(true, 1, 1 << 20), 256);
+    assert_eq!(mib_until_due(false, 1, 4096), 256, "a whole snapshot keeps its distance");
+}
+
+#[test]
+fn only_a_regular_distance_ends_the_retention_of_entries() {
+    let options = NodeOptions { snapshot_every_entries: 100, ..NodeOptions::new(NodeId(1)) };
+    let limits = |entries, mib: u64| {
+        let mut snapshots = Snapshots::new(None);
+        snapshots.use_checkpoint_files_since(0);
+        snapshots.use_version(0);
+        [1, 2, 3, 4, 5, 6].map(|number| {
+            snapshots.count(entries, mib << 20);
+            snapshots.begin_saving();
+            snapshots.saved();
+            snapshots.checkpoint_file_saved(Index(number * entries), &options).0
+        })
+    };
+    assert_eq!(limits(10, 1), [0; 6]);
+    assert_eq!(limits(10, 128), [0, 0, 0, 20, 20, 40]);
+    assert_eq!(limits(50, 1), [0, 0, 0, 100, 100, 200]);
+    assert_eq!(limits(10, 256), [0, 10, 20, 30, 40, 50]);
+    assert_eq!(limits(100, 1), [0, 100, 200, 300, 400, 500]);
+}
 
 #[test]
 fn no_checkpoint_ends_a_conversion_that_advances() {
