@@ -86,6 +86,11 @@ impl Cluster {
         self.timeout
     }
 
+    /// Whether the current call goes to a member that has said that it has no leader.
+    pub fn is_member_leaderless(&self) -> bool {
+        !self.needs_leader.get()
+    }
+
     /// A request with a deadline for the server.
     pub fn request<T>(&self, message: T) -> Request<T> {
         let mut request = self.request_without_deadline(message);

@@ -29,7 +29,9 @@ impl Part {
         let may_be_large = !request.range_end.is_empty() && !request.count_only;
         let part = cluster.read(what, async |channel| {
             let mut client = KvClient::new(channel).max_decoding_message_size(usize::MAX);
-            if may_be_large {
+            // A member without a majority names the remedy shortly before the deadline, and a stream has none.
+            let expects_refusal = cluster.is_member_leaderless() && !request.serializable;
+            if may_be_large && !expects_refusal {
                 match Self::first_of_stream(cluster, &mut client, request).await {
                     // Only `Range` has other orders and filters, and works at a learner and before etcd 3.7.
                     Err(status) if !is_unanswered(&status) => {}

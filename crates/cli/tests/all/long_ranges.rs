@@ -1,7 +1,7 @@
 //! `get` prints a long range while it arrives.
 
 use crate::common::cluster::Cluster;
-use crate::common::{DRIFTLESS, command, failed};
+use crate::common::{Client, DRIFTLESS, command, failed};
 use std::io::Read as _;
 use std::process::Stdio;
 
@@ -53,4 +53,18 @@ fn get_fails_if_its_member_stops_before_the_last_part() {
     assert!((30_000_000..40_000_000).contains(&output.stdout.len()));
     output.stdout.clear();
     assert!(failed(&output, 3).contains("the output is incomplete"));
+}
+
+#[test]
+fn get_of_a_range_names_the_remedy_for_a_lost_majority() {
+    let mut cluster = Cluster::of_three();
+    for name in ["n1", "n2", "n3"] {
+        cluster.kill(name);
+    }
+    cluster.restart("n1", &[]);
+    cluster.process("n1").expect("serving clients");
+
+    let survivor = Client { endpoints: cluster.endpoint("n1") };
+    let text = failed(&survivor.run(&[&GET[..], &["--timeout=2"]].concat()), 3);
+    assert!(text.contains("driftless recover"), "{text}");
 }
