@@ -245,8 +245,9 @@ impl Comparison {
                 // A member learns the size of its state from a comparison. Its commands then continue.
                 let mut has_compared = false;
                 let measured = load.run(64, || {
-                    if begun.elapsed() > Duration::from_secs(120) {
-                        return Err("no comparison in two minutes".into());
+                    // After a comparison during the filling, the members pause for 200 times its duration.
+                    if begun.elapsed() > Duration::from_mins(10) {
+                        return Err("no comparison in ten minutes".into());
                     }
                     let all_have = cluster.statuses()?.iter().all(|it| it.state_bytes >= full);
                     Ok(std::mem::replace(&mut has_compared, all_have))
