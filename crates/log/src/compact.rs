@@ -1,12 +1,13 @@
 //! Log compaction: segments that snapshots cover are recycled, oldest first.
 
 use crate::api::{Record, SnapshotMeta};
-use crate::disk::Disk;
+use crate::disk::{Disk, DiskFile};
 use crate::error::{AppendError, OpenError, is_full};
 use crate::log::{Item, Log};
 use crate::mirrored_file;
 use crate::mutation::{Mutation, on};
 use crate::notes::Notes;
+use crate::options::{PAGE, whole_pages};
 use crate::scan::segment_ids;
 use crate::segment::{self, FILLING, Segment, free_name, segment_name};
 use driftless_codec::Entries;
@@ -138,6 +139,44 @@ impl<D: Disk> Log<D> {
         }
         let removed = self.remove_surplus().and_then(|()| self.disk.sync_directory(""));
         self.check_recycling(removed)
+    }
+
+    /// Returns the space of unused segments to the file system, as far as `bytes` of [`Log::claimed_bytes`] and the
+    /// reserve remain.
+    pub fn shrink_claim(&mut self, bytes: u64) -> Result<(), AppendError> {
+        if self.poisoned {
+            return Err(AppendError::Poisoned);
+        }
+        self.release_surplus()?;
+        self.drop_filling();
+
+        // After any error, it is unknown which segments exist.
+        let shrunk = self.shrink_ready(bytes);
+        self.poisoned = shrunk.is_err();
+        shrunk.map_err(AppendError::Io)
+    }
+
+    /// Begins with the last segment, so that a crash leaves no gap.
+    fn shrink_ready(&mut self, bytes: u64) -> io::Result<()> {
+        let short_len = whole_pages(PAGE + bytes + self.options.reserve_bytes);
+        while let Some(mut last) = self.ready.pop_back() {
+            let is_needed = self.claimed_bytes() <= bytes;
+            if is_needed && last.len <= short_len {
+                self.ready.push_back(last);
+                break;
+            }
+
+            self.next_segment = last.id;
+            if is_needed {
+                self.disk.rename(&segment_name(last.id), &free_name(last.id))?;
+                self.disk.sync_directory("")?;
+                last.file.set_len(short_len)?;
+                return self.activate(Segment { len: short_len, ..last });
+            }
+            self.disk.remove(&segment_name(last.id))?;
+            self.disk.sync_directory("")?;
+        }
+        Ok(())
     }
 
     fn remove_surplus(&mut self) -> io::Result<()> {

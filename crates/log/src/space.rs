@@ -330,7 +330,7 @@ impl<D: Disk> Log<D> {
         Ok(true)
     }
 
-    fn drop_filling(&mut self) {
+    pub(crate) fn drop_filling(&mut self) {
         if self.filling.take().is_some() {
             // If this fails, the file is removed when the log is next opened.
             let _ = self.disk.remove(segment::FILLING);

@@ -8,6 +8,7 @@ use std::fs;
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
+use std::time::Duration;
 
 /// A tmpfs mounted on a member's data directory; unmounted on drop.
 struct SmallDisk(PathBuf);
@@ -113,10 +114,14 @@ fn a_compaction_ends_the_refusal_after_another_program_has_filled_the_disk() {
 
     let mut other = fs::File::create(cluster.data_dir("n1").join("other")).expect("it has space");
     while other.write_all(&[1; 1 << 13]).is_ok() {}
-    other.set_len(other.metadata().expect("it exists").len() - (4 << 20)).expect("it shrinks");
     let is_healthy =
         |code| get(&cluster.endpoint("n1"), "/health").ok()?.contains(code).then_some(());
     eventually("the alarm is raised", || is_healthy(" 503 "));
+    // The program also takes what the member frees by itself, so the next checkpoint has no space.
+    for _ in 0..20 {
+        while other.write_all(&[1; 1 << 13]).is_ok() {}
+        std::thread::sleep(Duration::from_millis(100));
+    }
 
     cluster.exec(&["del", "bench/0000000000", "bench/0000000200"]);
     cluster.exec(&["compact"]);

@@ -132,6 +132,60 @@ fn claimed_space_is_available_on_a_full_disk() {
     }
 }
 
+/// A log with this many entries and two ready segments, on a disk that another program has filled.
+fn with_ready_segments(entries: u64) -> (MemoryDisk, Log<MemoryDisk>) {
+    let disk = MemoryDisk::new();
+    let mut log = create(&disk);
+    for index in 1..=entries {
+        log.append(&[record(1, index..=index, 700)]).unwrap();
+    }
+    while log.ready.len() < 2 {
+        log.make_segment(options().segment_len()).unwrap();
+    }
+    disk.limit_bytes(Some(disk.used_bytes()));
+    (disk, log)
+}
+
+#[test]
+fn a_shrunk_claim_frees_the_rest_and_is_still_available() {
+    for entries in 1..=45 {
+        let (disk, mut log) = with_ready_segments(entries);
+        let before = disk.used_bytes();
+        log.shrink_claim(2_000).unwrap();
+        assert!(before - disk.used_bytes() >= 24 << 10, "{entries} entries");
+
+        disk.limit_bytes(Some(disk.used_bytes()));
+        log.append(&[record(1, entries + 1..=entries + 1, 1_700)]).unwrap();
+        for term in 2..6 {
+            log.append(&[vote(term)]).unwrap();
+        }
+        disk.limit_bytes(Some(200 << 10));
+        let last = fill(&mut log, 6, entries + 2);
+        disk.crash(entries);
+        assert_eq!(open(&disk).groups[0].trail.last(), Position::new(6, last));
+    }
+}
+
+#[test]
+fn a_power_cut_while_the_claim_shrinks_loses_nothing() {
+    for (entries, operations) in (1..=22).flat_map(|it| (0..10).map(move |cut| (it, cut))) {
+        let (disk, mut log) = with_ready_segments(entries);
+        disk.power_cut_after(operations);
+        let is_done = log.shrink_claim(2_000).is_ok();
+        assert!(is_done || operations < 9, "the cuts do not reach every step");
+        drop(log);
+        disk.limit_bytes(None);
+
+        for seed in 0..8 {
+            let disk = disk.fork();
+            disk.crash(seed);
+            let mut opened = open(&disk);
+            assert_eq!(opened.groups[0].trail.last(), Position::new(1, entries));
+            opened.log.append(&[record(2, entries + 1..=entries + 30, 700)]).unwrap();
+        }
+    }
+}
+
 /// Copy-on-write file systems can be full even for an overwrite.
 #[test]
 fn a_write_without_space_has_no_effect() {

@@ -38,6 +38,7 @@ impl Node {
                 }
             }
             LogDone::Room(room) => self.on_space_report(moment, room, actions),
+            LogDone::ClaimShrunk => self.storage.space.claim_shrunk(),
             LogDone::SnapshotWanted => self.snapshot_wanted(actions),
             LogDone::Failed(error) => actions.push(Action::Stop(StopReason::LogFailed(error))),
         }

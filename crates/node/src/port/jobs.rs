@@ -39,6 +39,11 @@ pub enum LogJob {
         /// The size in bytes.
         bytes: u64,
     },
+    /// Return unused space to the disk. Answered with [`LogDone::ClaimShrunk`].
+    ShrinkClaim {
+        /// The size of the records whose space stays reserved.
+        bytes: u64,
+    },
     /// Repair entries whose payloads are damaged, durably.
     Mend {
         /// Copies of the entries from another member.
@@ -92,6 +97,8 @@ pub enum LogDone {
     },
     /// The space for more records. Sent on request, and when it changes by itself.
     Room(Room),
+    /// [`LogJob::ShrinkClaim`] is done. A [`LogDone::Room`] follows.
+    ClaimShrunk,
     /// The disk is filling up. With a snapshot now, the log can be compacted in time.
     SnapshotWanted,
     /// The log has failed, and accepts no more records.

@@ -75,7 +75,6 @@ impl Copies {
     }
 
     pub(crate) fn checkpoint_begun(&mut self) {
-        self.is_renewal_wanted = false;
         if self.needs_early_checkpoint() {
             self.early_checkpoint = EarlyCheckpoint::None;
         }

@@ -268,6 +268,10 @@ impl Snapshots {
         }
     }
 
+    pub(crate) fn is_renewal_wanted(&self) -> bool {
+        self.copies.as_ref().is_some_and(|copies| copies.is_renewal_wanted)
+    }
+
     /// The application wants a snapshot that covers `least`, which is applied.
     pub(crate) fn demand(&mut self, least: Index) {
         self.demanded = least;
@@ -294,8 +298,7 @@ impl Snapshots {
         // the transfer, or make it start again.
         let intervals = if self.sending.is_empty() { 1 } else { POSTPONED_MAX };
         let enough = self.are_intervals_over(options, intervals, 1) && self.is_in_proportion(1);
-        let is_renewal_wanted = self.copies.as_ref().is_some_and(|copies| copies.is_renewal_wanted);
-        let renews = is_renewal_wanted && (self.sending.is_empty() || low_space);
+        let renews = self.is_renewal_wanted() && (self.sending.is_empty() || low_space);
         let is_cheap = self.sending.is_empty() && self.is_checkpoint_cheap(options);
         let is_useful = enough || renews || is_cheap || self.is_needed(low_space);
         let is_stream_wanted = self.wanted && self.can_stream();
@@ -406,6 +409,7 @@ impl Snapshots {
         self.newest_is_lost = false;
         self.failures = 0;
         self.is_wanted_by_log = false;
+        self.copies.iter_mut().for_each(|copies| copies.is_renewal_wanted = false);
     }
 
     /// A checkpoint file was saved at `last`. Returns the entry up to which none is retained for followers.

@@ -62,6 +62,10 @@ pub fn run_log_jobs<D: Disk>(
                 Ok(false) => LogDone::Room(Room { low_space: true, ..log.room() }),
                 Err(error) => LogDone::Failed(error.to_string()),
             }),
+            LogJob::ShrinkClaim { bytes } => match log.shrink_claim(bytes) {
+                Ok(()) => done.extend([LogDone::ClaimShrunk, LogDone::Room(log.room())]),
+                Err(error) => done.push(LogDone::Failed(error.to_string())),
+            },
             LogJob::Mend { entries } => done.push(match log.repair_entries(group, &entries) {
                 Ok(positions) => LogDone::Mended { positions },
                 Err(error) => LogDone::Failed(error.to_string()),

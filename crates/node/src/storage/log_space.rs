@@ -10,6 +10,9 @@
 //! claimed bytes is kept for entries that free space (deletions, compaction, the removal of a
 //! member), and only those are appended. A leader without space transfers leadership to a member
 //! with space.
+//!
+//! Deleted data leaves the disk only after a checkpoint, which needs some space itself. If another
+//! program has taken that, the log returns the claimed bytes that deletions do not need.
 
 use crate::envelope::Envelope;
 use crate::port::LogJob;
@@ -66,6 +69,8 @@ pub(crate) struct LogSpace {
     in_flight_bytes: u64,
     /// Whether the log was asked to claim more space.
     is_claim_pending: bool,
+    /// The size to which the log was asked to shrink its claim. Its reports until then are too high.
+    shrinks_to: Option<u64>,
     frees_space: Option<FreesSpace>,
     /// Claimed bytes that are kept for entries that free space, while the disk is nearly full.
     reclaim_bytes: u64,
@@ -113,7 +118,8 @@ impl LogSpace {
     /// The entries that may be handed to the log now.
     pub(crate) fn budget(&self) -> Budget {
         let used = self.in_flight_bytes + RECORD_BYTES;
-        let freeing = self.reported.claimed_bytes.saturating_sub(used);
+        let claimed = self.reported.claimed_bytes.min(self.shrinks_to.unwrap_or(u64::MAX));
+        let freeing = claimed.saturating_sub(used);
         Budget { any: freeing.saturating_sub(self.reclaim_bytes), freeing }
     }
 
@@ -177,9 +183,24 @@ impl LogSpace {
         Some(LogJob::Claim { bytes: bytes + RECORD_BYTES })
     }
 
-    /// Whether the log has not finished a record or a request for more space.
+    /// A checkpoint that would free space has failed. Returns the request that makes space for it, if the disk is nearly
+    /// full. The log keeps the bytes for deletions, and as many for the entries before them.
+    pub(crate) fn request_shrinking(&mut self) -> Option<LogJob> {
+        if !self.is_low() || self.is_waiting_for_log() {
+            return None;
+        }
+        Some(LogJob::ShrinkClaim { bytes: *self.shrinks_to.insert(2 * self.reclaim_bytes) })
+    }
+
+    /// The log has shrunk its claim. Its next report has the new size.
+    pub(crate) fn claim_shrunk(&mut self) {
+        let claimed = &mut self.reported.claimed_bytes;
+        *claimed = self.shrinks_to.take().map_or(*claimed, |bytes| bytes.min(*claimed));
+    }
+
+    /// Whether the log has not finished a record or a request about its space.
     pub(crate) fn is_waiting_for_log(&self) -> bool {
-        self.is_claim_pending || !self.in_flight.is_empty()
+        self.is_claim_pending || self.shrinks_to.is_some() || !self.in_flight.is_empty()
     }
 
     /// Whether a report of a full disk is due. If so, it counts as sent now. The leader of a new term gets one at once.

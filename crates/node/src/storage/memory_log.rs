@@ -77,6 +77,7 @@ impl MemoryLog {
             // A cluster in memory gets the addresses of its members at every start.
             LogJob::Claim { .. } | LogJob::KnowCluster(_) => LogDone::Room(ROOM),
             // There is no damage in memory.
+            LogJob::ShrinkClaim { .. } => LogDone::ClaimShrunk,
             LogJob::Mend { .. } => LogDone::Mended { positions: Vec::new() },
             LogJob::RememberPeer { peer, known } => {
                 self.peers.insert(peer, known);

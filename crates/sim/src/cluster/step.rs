@@ -96,6 +96,7 @@ impl Cluster<'_> {
             LogJob::Mend { .. }
             | LogJob::RememberPeer { .. }
             | LogJob::KnowCluster(_)
+            | LogJob::ShrinkClaim { .. }
             | LogJob::Claim { bytes: 0 } => {}
             LogJob::Claim { .. } => self.count_and_log(replica, Situation::SpaceReserved),
         }

@@ -149,6 +149,9 @@ impl Node {
             Err(why) => {
                 self.snapshots.failed(moment.now, &self.options, self.storage.space.is_low());
                 actions.push(Action::Report(Report::SnapshotFailed(why)));
+                if self.snapshots.is_renewal_wanted() {
+                    actions.extend(self.storage.space.request_shrinking().map(Action::Log));
+                }
                 return;
             }
         };

@@ -6,10 +6,10 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::sidecar;
 use crate::port::{
-    Answer, ClientRequest, Event, LogDone, MemberChange, NodeOptions, Report, RequestError,
+    Answer, ClientRequest, Event, LogDone, LogJob, MemberChange, NodeOptions, Report, RequestError,
     RequestToken, StopReason,
 };
-use crate::storage::log_space::FullDisks;
+use crate::storage::log_space::{FullDisks, LogSpace};
 use crate::{Node, StartError};
 use driftless_log::{Identity, Recovered, Room};
 use driftless_machine::{AppliedPosition, Durable};
@@ -378,6 +378,25 @@ fn waiting_commands_are_appended_as_the_log_claims_space() {
     cluster.assert_applied(leader, 50, "40");
     cluster.advance(1_000_000);
     cluster.assert_same_state();
+}
+
+#[test]
+fn no_entry_counts_on_space_that_the_log_is_returning() {
+    let (mut space, low) = (LogSpace::default(), Room { claimed_bytes: 60 << 20, low_space: true });
+    space.update(Room { low_space: false, ..low });
+    assert!(space.request_shrinking().is_none(), "the checkpoint has another problem");
+
+    space.update(low);
+    let Some(LogJob::ShrinkClaim { bytes }) = space.request_shrinking() else { panic!("no job") };
+    assert!(space.request_shrinking().is_none());
+    // The log has sent this report before it got the job.
+    space.update(low);
+    assert!((2 << 20..bytes).contains(&space.budget().freeing));
+    space.claim_shrunk();
+    assert!((2 << 20..bytes).contains(&space.budget().freeing));
+
+    space.update(Room { low_space: false, ..low });
+    assert!(space.budget().any > 50 << 20);
 }
 
 fn without_cache(id: NodeId) -> NodeOptions {

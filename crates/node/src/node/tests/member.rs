@@ -160,6 +160,7 @@ pub(super) fn log_job(member: &mut TestMember, job: LogJob) -> LogDone {
             LogDone::Compacted { snapshot: snapshot.last }
         }
         LogJob::Claim { .. } => LogDone::Room(member.room),
+        LogJob::ShrinkClaim { .. } => LogDone::ClaimShrunk,
         LogJob::KnowCluster(known) => {
             disk.cluster = known;
             LogDone::Room(member.room)
