@@ -12,7 +12,7 @@ from figures import Figure, Figures
 from places import own_device
 
 VALUE_BYTES = 6_000
-# A round is a twentieth of the store. Driftless moves old values only after nearly three times the store.
+# A round is a twentieth of the store. The warm-up lasts until Driftless has moved old values.
 ROUNDS_PER_STORE = 20
 WARM_UP_ROUNDS = 50
 MEASURED_ROUNDS = 20

@@ -142,10 +142,13 @@ impl<D: Disk> Log<D> {
     }
 
     /// Returns the space of unused segments to the file system, as far as `bytes` of [`Log::claimed_bytes`] and the
-    /// reserve remain.
+    /// reserve remain. It has no effect if the snapshots are on another file system, because they could not use the space.
     pub fn shrink_claim(&mut self, bytes: u64) -> Result<(), AppendError> {
         if self.poisoned {
             return Err(AppendError::Poisoned);
+        }
+        if self.disk.available_for_snapshots().is_some() {
+            return Ok(());
         }
         self.release_surplus()?;
         self.drop_filling();

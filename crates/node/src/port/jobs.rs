@@ -97,7 +97,7 @@ pub enum LogDone {
     },
     /// The space for more records. Sent on request, and when it changes by itself.
     Room(Room),
-    /// [`LogJob::ShrinkClaim`] is done. A [`LogDone::Room`] follows.
+    /// [`LogJob::ShrinkClaim`] is done. A [`LogDone::Room`] follows if the log is on a disk.
     ClaimShrunk,
     /// The disk is filling up. With a snapshot now, the log can be compacted in time.
     SnapshotWanted,

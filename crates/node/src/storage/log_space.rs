@@ -189,7 +189,7 @@ impl LogSpace {
         if !self.is_low() || self.is_waiting_for_log() {
             return None;
         }
-        Some(LogJob::ShrinkClaim { bytes: *self.shrinks_to.insert(2 * self.reclaim_bytes) })
+        Some(LogJob::ShrinkClaim { bytes: *self.shrinks_to.insert(2 * RECLAIM_BYTES_MAX) })
     }
 
     /// The log has shrunk its claim. Its next report has the new size.

@@ -76,8 +76,8 @@ impl MemoryLog {
             }
             // A cluster in memory gets the addresses of its members at every start.
             LogJob::Claim { .. } | LogJob::KnowCluster(_) => LogDone::Room(ROOM),
-            // There is no damage in memory.
             LogJob::ShrinkClaim { .. } => LogDone::ClaimShrunk,
+            // There is no damage in memory.
             LogJob::Mend { .. } => LogDone::Mended { positions: Vec::new() },
             LogJob::RememberPeer { peer, known } => {
                 self.peers.insert(peer, known);

@@ -9,8 +9,9 @@ use std::sync::Arc;
 /// A segment is evacuated if it takes this many times the space of its readable records. So an evacuation writes at most
 /// as much as it frees.
 const SPACE_FACTOR: usize = 2;
-/// Obsolete heads stay in memory. So a segment is also evacuated if it had this many times its readable records.
-const HEADS_FACTOR: usize = 16;
+/// Obsolete heads stay in memory, and obsolete values in the pages that they share with others. So a segment is also
+/// evacuated if it had this many times its readable records.
+const SIZE_FACTOR: usize = 4;
 
 pub(super) struct Segment {
     pub(super) heads: Vec<u8>,
@@ -85,7 +86,7 @@ impl Segment {
     pub(super) fn is_sparse(&self) -> bool {
         let Sums { total, stored, .. } = self.sums();
         self.live * SPACE_FACTOR <= total.max(self.head_bytes + stored)
-            || self.live * HEADS_FACTOR <= self.size()
+            || self.live * SIZE_FACTOR <= self.size()
     }
 }
 
