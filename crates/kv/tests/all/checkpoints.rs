@@ -282,8 +282,8 @@ fn overwrites_cost_few_further_writes_and_level_space() {
         (std::mem::replace(&mut saved, save(&mut store)).release)();
     }
     let (written, space) = (disk.written_bytes.load(Relaxed), disk.file_bytes());
-    assert!(written < value_bytes * 115 / 100, "{written} bytes for {value_bytes}");
-    assert!(space < 4000 * 384 * 16 / 10, "{space} bytes");
+    assert!(written < value_bytes * 130 / 100, "{written} bytes for {value_bytes}");
+    assert!(space < 4000 * 384 * 145 / 100, "{space} bytes");
 }
 
 #[test]

@@ -329,6 +329,12 @@ async fn members_that_answer_differently_stop_until_the_operator_chooses_a_state
     running[0].export(members.cluster.directory_of(9)).await.unwrap();
     running[0].demote(NodeId(3), tokio::time::Instant::now() + TIMEOUT).await.unwrap();
 
+    // A member that lags at its stop would get a copy of another state after the restart.
+    let demoted = running[0].status().applied_index;
+    for member in &running {
+        until("it knows the demotion", async || member.status().applied_index >= demoted).await;
+    }
+
     // A restart does not end the refusal.
     for member in running {
         member.stop_gracefully(TIMEOUT).await;
