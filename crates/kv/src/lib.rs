@@ -57,6 +57,7 @@ mod checkpoint;
 mod checksum;
 mod command;
 mod command_bytes;
+mod comparison;
 mod conversion;
 mod cost;
 mod encoding;

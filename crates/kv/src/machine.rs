@@ -4,6 +4,7 @@ use crate::apply::{Decoded, apply};
 use crate::auth::TokenKey;
 use crate::checkpoint::{CHECKPOINT_VERSION, Hold};
 use crate::command::Command;
+use crate::comparison::ComparedState;
 use crate::conversion::SnapshotConverter;
 use crate::cost::{self, Budget};
 use crate::eviction::Eviction;
@@ -46,7 +47,8 @@ enum Pace {
 }
 
 /// The newest version of the commands and their effects. Version 1 added leases, version 2
-/// authentication, version 3 standby clusters, version 4 alarms, version 5 checkpoints and the renewal after a restore.
+/// authentication, version 3 standby clusters, version 4 alarms, version 5 checkpoints, the renewal after a restore,
+/// and hashes of values in comparisons.
 const VERSION: u32 = 5;
 
 /// Measures batches. The store has no clock of its own.
@@ -308,7 +310,7 @@ impl StateMachine for Store {
     }
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
-        Some(self.snapshot())
+        Some(Box::new(ComparedState::new(Arc::clone(&self.shared))))
     }
 
     fn snapshot_bytes(&self) -> u64 {

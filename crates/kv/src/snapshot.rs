@@ -32,8 +32,8 @@
 //! a version that has it.
 //!
 //! The block boundaries depend only on the content, so the same state has the same snapshot on
-//! every member. Members compare these bytes, so any change of them needs a new version of the
-//! state machine.
+//! every member. Members [compare](crate::comparison) these bytes, so any change of them needs a new
+//! version of the state machine.
 //!
 //! Freezing a state pins its compacted revision. The history is then kept, and is read in
 //! steps under the read lock while more commands are applied.
@@ -47,7 +47,7 @@ use crate::key_value::RangeEnd;
 use crate::lease::table::LeaseRecords;
 use crate::shared::{Pin, Shared};
 use crate::standby::StandbyState;
-use crate::store::arena::Cursor;
+use crate::store::arena::{Arena, Cursor, Location};
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
 use driftless_machine::{Forkable, Snapshot};
@@ -101,6 +101,8 @@ pub(crate) struct FrozenState {
     alarms: BTreeSet<Alarm>,
     /// Set for a checkpoint, until its other blocks are written.
     segments: Option<FrozenSegments>,
+    /// Whether each value is replaced by its hash.
+    has_hashes: bool,
     next: Next,
     /// The records of the current block.
     block: ValueBuffer,
@@ -152,6 +154,7 @@ impl FrozenState {
             standby,
             alarms,
             segments,
+            has_hashes: false,
             next: Next::Meta,
             block: ValueBuffer::default(),
             blocks: 0,
@@ -159,6 +162,11 @@ impl FrozenState {
             ready: Vec::new(),
             ready_from: 0,
         }
+    }
+
+    /// The state for a comparison, which reads no values.
+    pub(crate) fn with_hashes(shared: Arc<Shared>) -> Self {
+        Self { has_hashes: true, ..Self::new(shared, None) }
     }
 
     /// The lowest version that has all of the content.
@@ -293,7 +301,7 @@ impl FrozenState {
                 let location = state.versioned.get(*entry, retained.start);
                 let record = state.versioned.arena.record(location);
                 if record.main < self.compact_revision {
-                    self.push(&record);
+                    self.push(&state.versioned.arena, location, &record);
                 }
             }
             ControlFlow::Continue(())
@@ -312,14 +320,14 @@ impl FrozenState {
         let state = shared.state.read();
         self.pin.check()?;
         let mut after = Next::End;
-        while let Some((_, record, next)) = state.versioned.arena.log_record(cursor)
+        while let Some((location, record, next)) = state.versioned.arena.log_record(cursor)
             && record.main <= self.revision
         {
             if self.block.len() >= BLOCK_BYTES {
                 after = Next::Log(cursor);
                 break;
             }
-            self.push(&record);
+            self.push(&state.versioned.arena, location, &record);
             cursor = next;
         }
         drop(state);
@@ -327,8 +335,13 @@ impl FrozenState {
         Ok(after)
     }
 
-    fn push(&mut self, record: &Record<'_>) {
-        record.encode(&mut self.block);
+    fn push(&mut self, arena: &Arena, location: Location, record: &Record<'_>) {
+        if self.has_hashes {
+            record.encode_head(self.block.bytes_mut());
+            self.block.bytes_mut().extend_from_slice(&arena.value_hash(location).to_le_bytes());
+        } else {
+            record.encode(&mut self.block);
+        }
         self.records += 1;
     }
 

@@ -209,6 +209,9 @@ pub trait StateMachine: Send + 'static {
     /// [`newest_version`](StateMachine::newest_version). If snapshots do, return
     /// `Some(self.snapshot())`. A checksum that `apply` keeps up to date works too.
     ///
+    /// A read of these bytes may fail with [`Interrupted`](std::io::ErrorKind::Interrupted) after work
+    /// that has given none. The member repeats it after a pause.
+    ///
     /// A member whose bytes differ from those of the majority refuses requests, and restores the
     /// snapshot of another member. By default, nothing is compared.
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {

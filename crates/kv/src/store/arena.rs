@@ -14,7 +14,9 @@
 mod page_uses;
 mod saved;
 mod segment;
+mod trailer;
 mod transfer;
+mod verification;
 
 pub(crate) use page_uses::page_bytes;
 pub(crate) use saved::NewSegment;
@@ -24,13 +26,8 @@ use super::record::Record;
 use super::value::{Value, Values};
 use segment::{Segment, Sums};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::ops::Range;
 use std::sync::Arc;
-
-/// Each head is followed by the offset of its value, in this many bytes.
-const VALUE_OFFSET_BYTES: usize = size_of::<u32>();
-/// This bit in the last of those bytes is set once the index does not refer to the record any more.
-const OBSOLETE: u8 = 0x80;
+use trailer::{TRAILER_BYTES, Trailer};
 
 /// Bits of a [`Location`] for the offset in the segment.
 const OFFSET_BITS: u32 = 20;
@@ -204,11 +201,19 @@ impl Arena {
     fn record_and_head_bytes(&self, location: Location) -> (Record<'_>, usize) {
         let segment = self.segment(location.segment());
         Record::decode_head(&segment.heads[location.offset()..], |rest, length| {
-            let mut offset: [u8; VALUE_OFFSET_BYTES] = *rest.first_chunk()?;
-            offset[VALUE_OFFSET_BYTES - 1] &= !OBSOLETE;
-            Some(segment.values.get(u32::from_le_bytes(offset) as usize, length))
+            Some(segment.values.get(Trailer::decode(rest)?.value_offset, length))
         })
         .expect("all records in memory are valid")
+    }
+
+    fn trailer(&self, location: Location) -> Trailer {
+        let from = location.offset() + self.record_and_head_bytes(location).1;
+        self.segment(location.segment()).trailer(from)
+    }
+
+    /// The hash that the value at a location had when it was stored.
+    pub(crate) fn value_hash(&self, location: Location) -> u32 {
+        self.trailer(location).value_hash
     }
 
     /// Stores a record. Records in the log must be in the order of their revisions.
@@ -238,10 +243,10 @@ impl Arena {
             unreachable!("a segment with space is open");
         };
         values.extend_from_slice(value);
-        let from = segment.value_bytes;
+        let trailer = Trailer::new(segment.value_bytes, value);
         segment.value_bytes += value.len();
 
-        let location = self.add_head(number, main, head, from..from + value.len());
+        let location = self.add_head(number, main, head, trailer, value.len());
         self.sums.add(Sums { total: size, resident: value.len(), stored: 0 });
         if is_exclusive {
             self.close(number);
@@ -249,15 +254,22 @@ impl Arena {
         location
     }
 
-    /// Adds a readable record whose value has this place in its segment. The caller updates the sums.
+    /// Adds a readable record whose value is in its segment. The caller updates the sums.
     #[inline]
-    fn add_head(&mut self, number: u32, main: i64, head: &[u8], value: Range<usize>) -> Location {
-        let size = head.len() + value.len();
+    fn add_head(
+        &mut self,
+        number: u32,
+        main: i64,
+        head: &[u8],
+        trailer: Trailer,
+        value_bytes: usize,
+    ) -> Location {
+        let size = head.len() + value_bytes;
         let segment = self.segment_mut(number);
         let offset = segment.heads.len();
         segment.heads.extend_from_slice(head);
-        segment.heads.extend_from_slice(&(value.start as u32).to_le_bytes());
-        segment.pages.add(value);
+        segment.heads.extend_from_slice(&trailer.encode());
+        segment.pages.add(trailer.value_offset..trailer.value_offset + value_bytes);
         segment.head_bytes += head.len();
         segment.live += size;
         if segment.kind == Kind::Log {
@@ -360,15 +372,12 @@ impl Arena {
         let (number, length) = (location.segment(), record.value.map_or(0, Value::len));
         let mut frees_page = false;
         self.change(number, |segment| {
-            let place: &mut [u8; VALUE_OFFSET_BYTES] = segment.heads
-                [location.offset() + head_bytes..]
-                .first_chunk_mut()
-                .expect("it follows the head");
-            let from = u32::from_le_bytes(*place) as usize;
-            place[VALUE_OFFSET_BYTES - 1] |= OBSOLETE;
+            let at = location.offset() + head_bytes;
+            let trailer = Trailer { is_obsolete: true, ..segment.trailer(at) };
+            segment.heads[at..at + TRAILER_BYTES].copy_from_slice(&trailer.encode());
 
             let pages = segment.pages.used_pages();
-            segment.pages.remove(from..from + length);
+            segment.pages.remove(trailer.value_offset..trailer.value_offset + length);
             segment.live -= head_bytes + length;
             frees_page = segment.extent.is_some() && segment.pages.used_pages() < pages;
         });
@@ -380,8 +389,7 @@ impl Arena {
 
     /// Whether a record was marked as obsolete. This costs less than a search of the index.
     pub(crate) fn is_obsolete(&self, location: Location) -> bool {
-        let end = location.offset() + self.record_and_head_bytes(location).1 + VALUE_OFFSET_BYTES;
-        self.segment(location.segment()).heads[end - 1] & OBSOLETE != 0
+        self.trailer(location).is_obsolete
     }
 
     /// Selects a segment for evacuation if that is worth its writes.
@@ -421,7 +429,7 @@ impl Arena {
         }
         let location = Location::new(number, offset);
         let (record, head_bytes) = self.record_and_head_bytes(location);
-        Some((location, record, offset + head_bytes + VALUE_OFFSET_BYTES))
+        Some((location, record, offset + head_bytes + TRAILER_BYTES))
     }
 
     /// Releases the memory of a segment.

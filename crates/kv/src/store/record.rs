@@ -59,7 +59,7 @@ impl<'a> Record<'a> {
     }
 
     /// Appends the head to `out`.
-    pub(super) fn encode_head(&self, out: &mut Vec<u8>) {
+    pub(crate) fn encode_head(&self, out: &mut Vec<u8>) {
         let first = self.version == 1 && self.create_revision == self.main;
         let mut flags = 0;
         if self.value.is_none() {

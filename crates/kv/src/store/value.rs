@@ -9,6 +9,7 @@ use std::sync::Arc;
 const GAP_BYTES_MAX: usize = 4 << 10;
 
 /// The values of a segment, one after the other.
+#[derive(Clone)]
 pub(crate) enum Values {
     /// More values can be added.
     Open(Vec<u8>),

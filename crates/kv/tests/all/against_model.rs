@@ -2,6 +2,7 @@
 //! model.
 
 use crate::checkpoints::{load, save};
+use crate::comparison::compared;
 use crate::conversion::convert;
 use crate::eviction::{evicting, transfer_all};
 use crate::model::Model;
@@ -101,6 +102,7 @@ fn compare_histories(hundreds: u64) {
         let bytes = snapshot(&mut store, 100);
         assert_eq!(snapshot(&mut batched, 1 << 20), bytes, "{context}");
         evicted_reads += disk.reads.load(Relaxed);
+        assert_eq!(compared(&mut store), compared(&mut batched), "{context}");
         let checkpoint = save(&mut store);
         let mut restored = disk.after_power_cut(&mut random).store(segment_bytes, resident_bytes);
         if seed % 5 == 0 {
@@ -111,6 +113,7 @@ fn compare_histories(hundreds: u64) {
         } else {
             load(&mut restored, &checkpoint.bytes).expect("a whole checkpoint")();
         }
+        assert_eq!(compared(&mut restored), compared(&mut batched), "{context}");
         let reader = restored.reader();
         assert_eq!(reader.hash(0), batched.reader().hash(0), "{context}");
         check_reads(&mut random, &reader, &model, &context);

@@ -11,6 +11,7 @@ mod auth_property;
 mod checkpoints;
 mod checksums;
 mod compaction;
+mod comparison;
 mod concurrent_reads;
 mod conversion;
 mod current_revision;

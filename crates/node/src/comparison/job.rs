@@ -100,7 +100,10 @@ impl ComparisonJob {
     }
 
     fn hash_piece(&mut self) -> io::Result<Option<u64>> {
-        let has_more = self.read_piece()?;
+        let has_more = match self.read_piece() {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => true,
+            has_more => has_more?,
+        };
         let hasher = self.hasher.as_mut().expect("this job computes a digest");
         hasher.write(&self.piece);
         Ok((!has_more).then(|| hasher.finish()))

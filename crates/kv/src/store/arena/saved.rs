@@ -5,13 +5,14 @@
 //! page size     LEB128
 //! value bytes   LEB128    the length of the segment's values, with the obsolete ones
 //! pages                   for each page: its number plus 1 as LEB128 and its crc32c, or 0 if it is not needed
-//! records                 for each readable one: its head, and the offset of its value in 4 bytes
+//! records                 for each readable one: its head, and the offset and the hash of its value in 4 bytes each
 //! ```
 
-use super::{Arena, Kind, Location, OBSOLETE, OFFSET_BITS, VALUE_OFFSET_BYTES};
+use super::trailer::{TRAILER_BYTES, Trailer, decode_record};
+use super::{Arena, Kind, Location, OFFSET_BITS};
 use crate::encoding::{get_varint, put_varint};
 use crate::store::record::Record;
-use crate::store::value::{Value, Values};
+use crate::store::value::Values;
 use crate::value_file::{Extent, ValueFile};
 use std::io;
 use std::sync::Arc;
@@ -40,17 +41,17 @@ impl Arena {
         self.saved_records(number, revision).next().is_some()
     }
 
-    /// The encoded heads of the readable records up to `revision`, each with the offset of its value.
+    /// The encoded heads of the readable records up to `revision`, each with its trailer.
     fn saved_records(&self, number: u32, revision: i64) -> impl Iterator<Item = &[u8]> {
-        let heads = &self.segment(number).heads;
+        let segment = self.segment(number);
         let records = std::iter::successors(self.record_at(number, 0), move |(.., next)| {
             self.record_at(number, *next)
         });
         records
             .filter(move |(_, record, next)| {
-                record.main <= revision && heads[next - 1] & OBSOLETE == 0
+                record.main <= revision && !segment.trailer(next - TRAILER_BYTES).is_obsolete
             })
-            .map(|(location, _, next)| &heads[location.offset()..next])
+            .map(|(location, _, next)| &segment.heads[location.offset()..next])
     }
 
     /// The place of a segment's values in the file of the store.
@@ -112,15 +113,17 @@ impl Arena {
 
         let (mut rest, mut values_end) = (heads, 0);
         while !rest.is_empty() {
-            let (record, head_bytes, value) = decode_record(rest).ok_or("a record is invalid")?;
+            let (record, head_bytes, trailer, value) = decode_record(rest)
+                .filter(|(_, _, trailer, _)| !trailer.is_obsolete)
+                .ok_or("a record is invalid")?;
             let offset = heads.len() - rest.len();
             if value.start < values_end || value.end > value_bytes || offset >= 1 << OFFSET_BITS {
                 return Err("a record has an invalid place");
             }
             values_end = value.end;
             accept(kind, &record, Location::new(number, offset))?;
-            self.add_head(number, record.main, &rest[..head_bytes], value);
-            rest = &rest[head_bytes + VALUE_OFFSET_BYTES..];
+            self.add_head(number, record.main, &rest[..head_bytes], trailer, value.len());
+            rest = &rest[head_bytes + TRAILER_BYTES..];
         }
 
         let segment = self.segment_mut(number);
@@ -187,7 +190,7 @@ impl NewSegment {
         assert!(self.has_space(kind, head.len() + value.len()));
         self.kind = kind;
         self.heads.extend_from_slice(head);
-        self.heads.extend_from_slice(&(self.values.len() as u32).to_le_bytes());
+        self.heads.extend_from_slice(&Trailer::new(self.values.len(), value).encode());
         self.values.extend_from_slice(value);
     }
 
@@ -226,15 +229,4 @@ fn decode_start<'a>(
     let value_bytes = i32::try_from(get_varint(bytes, &mut at)?).ok()? as usize;
     let extent = Extent::decode(file, value_bytes, bytes, &mut at)?;
     Some((kind, value_bytes, extent, &bytes[at..]))
-}
-
-/// The record at the start of `bytes` with an empty value, the length of its head, and the place of its value.
-fn decode_record(bytes: &[u8]) -> Option<(Record<'_>, usize, std::ops::Range<usize>)> {
-    let mut length = 0;
-    let (record, head_bytes) = Record::decode_head(bytes, |_, value_bytes| {
-        length = value_bytes;
-        Some(Value::default())
-    })?;
-    let from = u32::from_le_bytes(*bytes[head_bytes..].first_chunk()?) as usize;
-    Some((record, head_bytes, from..from.checked_add(length)?))
 }

@@ -2,6 +2,7 @@
 
 use super::Kind;
 use super::page_uses::PageUses;
+use super::trailer::Trailer;
 use crate::store::value::Values;
 use crate::value_file::Extent;
 use std::sync::Arc;
@@ -67,6 +68,12 @@ impl Segment {
     /// The size of all records, as in a snapshot.
     pub(super) fn size(&self) -> usize {
         self.head_bytes + self.value_bytes
+    }
+
+    /// The trailer at an offset in the heads.
+    #[inline]
+    pub(super) fn trailer(&self, offset: usize) -> Trailer {
+        Trailer::decode(&self.heads[offset..]).expect("it follows each head")
     }
 
     pub(super) fn needed_pages(&self) -> Box<[bool]> {

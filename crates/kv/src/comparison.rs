@@ -1,0 +1,65 @@
+//! The bytes by which members compare their stores.
+//!
+//! They are a [snapshot](crate::snapshot) in which each value is replaced by the hash that was stored with it. That reads
+//! no value, so the history is pinned only for a short time, however large the values are or slow the disk is.
+//!
+//! Afterwards, the values are verified against these hashes, one segment at a time and without a pin. Equal stores
+//! add no bytes for that. A value that has changed adds some, so its store differs from the others.
+
+use crate::shared::Shared;
+use crate::snapshot::FrozenState;
+use driftless_machine::Snapshot;
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+
+pub(crate) struct ComparedState {
+    shared: Arc<Shared>,
+    /// `None` when it was read to its end.
+    frozen: Option<FrozenState>,
+    /// The numbers of the segments that are still to be verified.
+    unverified: Range<u32>,
+}
+
+impl ComparedState {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        let frozen = Some(FrozenState::with_hashes(Arc::clone(&shared)));
+        Self { shared, frozen, unverified: 0..0 }
+    }
+
+    /// Verifies about `bytes_max`, or up to the next value that has changed.
+    fn verify(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        let mut bytes = 0;
+        for number in &mut self.unverified {
+            let Some(segment) = self.shared.state.read().versioned.arena.copy_segment(number)
+            else {
+                continue;
+            };
+            if let Some(hash) = segment.changed_hash() {
+                out.extend_from_slice(&hash.to_le_bytes());
+                break;
+            }
+
+            bytes += segment.size();
+            if bytes >= bytes_max {
+                return Err(io::ErrorKind::Interrupted.into());
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Snapshot for ComparedState {
+    fn read_chunk(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
+        if let Some(frozen) = &mut self.frozen {
+            let before = out.len();
+            frozen.read_chunk(bytes_max, out)?;
+            if out.len() > before {
+                return Ok(());
+            }
+            self.frozen = None;
+            self.unverified = self.shared.state.read().versioned.arena.segment_numbers();
+        }
+        self.verify(bytes_max, out)
+    }
+}
