@@ -36,7 +36,7 @@ impl Default for Options {
             reserve_bytes: 2 << 20,
             keep_free_bytes: 64 << 20,
             low_space_bytes: 32 << 20,
-            ready_segments_max: 3,
+            ready_segments_max: 2,
             drawn: 0,
         }
     }
