@@ -15,6 +15,8 @@ VALUE_BYTES = 6_000
 # A round is a twentieth of the store. The warm-up lasts until Driftless has moved old values.
 ROUNDS_PER_STORE = 20
 WARM_UP_ROUNDS = 50
+# It also includes the first periodic comparison of Driftless, which begins after five minutes.
+WARM_UP_SECONDS = 360
 MEASURED_ROUNDS = 20
 # These rounds together span more than the distance between two snapshots of either server.
 RESTART_ROUNDS = 4
@@ -44,8 +46,11 @@ def measure(keys: int, server: Server, stack: ExitStack) -> Figures:
         if status != "0":
             raise RuntimeError(f"{server.name}: a put has failed")
 
+    warm_at = time.monotonic() + WARM_UP_SECONDS
     write("fill")
     write(WARM_UP_ROUNDS * puts)
+    while time.monotonic() < warm_at:
+        write(5 * puts)
     before, start = written(), time.monotonic()
     write(MEASURED_ROUNDS * puts)
     yield Figure("puts per second", MEASURED_ROUNDS * puts / (time.monotonic() - start))
