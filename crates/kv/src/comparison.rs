@@ -1,10 +1,10 @@
 //! The bytes by which members compare their stores.
 //!
 //! They are a [snapshot](crate::snapshot) in which each value is replaced by the hash that was stored with it. That reads
-//! no value, so the history is pinned only for a short time, however large the values are or slow the disk is.
+//! no value, so the time for which the history is pinned does not depend on their size.
 //!
-//! Afterwards, the values are verified against these hashes, one segment at a time and without a pin. Equal stores
-//! add no bytes for that. A value that has changed adds some, so its store differs from the others.
+//! Afterwards, the values are verified against these hashes, one segment at a time and without a pin. That adds no bytes.
+//! A value that has changed is lost, like one in a damaged page: the member knows without its peers that it is wrong.
 
 use crate::shared::Shared;
 use crate::snapshot::FrozenState;
@@ -27,17 +27,18 @@ impl ComparedState {
         Self { shared, frozen, unverified: 0..0 }
     }
 
-    /// Verifies about `bytes_max`, or up to the next value that has changed.
-    fn verify(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
+    /// Verifies about `bytes_max`. Fails with `Interrupted` if there may be more.
+    fn verify(&mut self, bytes_max: usize) -> io::Result<()> {
         let mut bytes = 0;
         for number in &mut self.unverified {
             let Some(segment) = self.shared.state.read().versioned.arena.copy_segment(number)
             else {
                 continue;
             };
-            if let Some(hash) = segment.changed_hash() {
-                out.extend_from_slice(&hash.to_le_bytes());
-                break;
+            if let Some(revision) = segment.first_changed() {
+                let eviction = self.shared.eviction.get();
+                let file = &eviction.expect("a value in memory has changed").file;
+                file.storage.value_lost(file.changed_value(revision));
             }
 
             bytes += segment.size();
@@ -60,6 +61,6 @@ impl Snapshot for ComparedState {
             self.frozen = None;
             self.unverified = self.shared.state.read().versioned.arena.segment_numbers();
         }
-        self.verify(bytes_max, out)
+        self.verify(bytes_max)
     }
 }

@@ -48,7 +48,7 @@ pub(crate) fn load_checkpoint(
 ) -> Result<(StoreState, Arc<Hold>), RestoreError> {
     let Loading { mut state, extents, .. } = read_blocks(input, segment_bytes, Some(file), |_| {})?;
 
-    state.versioned.arena.end_loading(*resident_bytes_max, file.storage.is_suspect())?;
+    state.versioned.arena.end_loading(file, *resident_bytes_max)?;
     file.open(&extents)?;
     Ok((state, Hold::new(file, extents)))
 }

@@ -112,6 +112,8 @@ pub(crate) struct Arena {
     /// The size of the readable records, and of their heads.
     live: usize,
     live_heads: usize,
+    /// The number of readable records.
+    live_records: usize,
     head: Vec<u8>,
 }
 
@@ -135,6 +137,7 @@ impl Arena {
             sums: Sums::default(),
             live: 0,
             live_heads: 0,
+            live_records: 0,
             head: Vec::new(),
         }
     }
@@ -282,6 +285,7 @@ impl Arena {
         segment.last = segment.last.max(main);
         self.live += size;
         self.live_heads += head.len();
+        self.live_records += 1;
         Location::new(number, offset)
     }
 
@@ -383,6 +387,7 @@ impl Arena {
         });
         self.live -= head_bytes + length;
         self.live_heads -= head_bytes;
+        self.live_records -= 1;
         self.untrimmed.extend(frees_page.then_some(number));
         self.evacuate_if_sparse(number);
     }

@@ -266,6 +266,12 @@ impl ValueFile {
         u64::from(page) * self.page_bytes as u64
     }
 
+    /// The error for a value without its hash in an intact page. It has changed in memory.
+    pub(crate) fn changed_value(&self, revision: i64) -> io::Error {
+        let text = format!("{}: a value of revision {revision} is damaged", self.storage.name());
+        io::Error::new(io::ErrorKind::InvalidData, text)
+    }
+
     fn unreadable(&self, offset: u64, why: &dyn Display) -> io::Error {
         let text = format!("{} at byte {offset}: {why}", self.storage.name());
         io::Error::new(io::ErrorKind::InvalidData, text)

@@ -1,12 +1,15 @@
 //! The bytes by which members compare their stores. `against_model.rs` checks that equal states have equal ones.
 
+use crate::checkpoints::{load, read};
 use crate::eviction::{evicting, fill, transfer_all, used_bytes};
 use crate::random::Random;
 use crate::support::{do_compact, do_put};
-use driftless_kv::{Store, StoreBuilder, StoredValues, ValueSource, Version};
+use crate::value_disk::Disk;
+use driftless_kv::{Store, StoreBuilder, StoredValues, ValueSource, ValueStorage, Version};
 use driftless_machine::{Snapshot, StateMachine};
 use std::io::ErrorKind;
 use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex};
 
@@ -109,7 +112,7 @@ impl StoredValues for Unchecked {
 }
 
 #[test]
-fn a_value_that_changes_after_it_was_stored_makes_a_difference_unless_it_is_obsolete() {
+fn a_value_that_changes_in_memory_is_lost_unless_it_is_obsolete() {
     let (memory, mut builder) = (Arc::new(Memory::default()), StoreBuilder::new());
     builder.keep_values_in(evicting(4096, 0).1, 0);
     builder.leave_values_in(Some(Arc::<Memory>::clone(&memory)));
@@ -137,9 +140,21 @@ fn a_value_that_changes_after_it_was_stored_makes_a_difference_unless_it_is_obso
     let flip = |segment: usize, offset: usize| segments[segment].0.lock().unwrap()[offset] ^= 1;
     flip(0, 9_999);
     assert!(compared(&mut store) == expected);
-    for (segment, offset) in [(0, 10_000), (1, 0), (2, 1_000_000)] {
+    for (segment, offset, revision) in [(0, 10_000, 3), (1, 0, 106), (2, 1_000_000, 310)] {
         flip(segment, offset);
-        assert!(compared(&mut store) != expected, "byte {offset} of segment {segment}");
+        let cause = format!("values: a value of revision {revision} is damaged");
+        let lost = catch_unwind(AssertUnwindSafe(|| compared(&mut store))).unwrap_err();
+        assert_eq!(lost.downcast_ref(), Some(&format!("a value is lost: {cause}")));
+
+        // The pages of a checkpoint then have valid checksums, but the next start must not accept them.
+        let disk = Arc::<Disk>::default();
+        disk.is_suspect.store(true, Relaxed);
+        let storage: Arc<dyn ValueStorage> = Arc::<Disk>::clone(&disk);
+        let saved = read(store.checkpoint_in(&storage)).unwrap();
+        let mut restarted = Store::new();
+        restarted.keep_values_in(storage, 0);
+        let error = load(&mut restarted, &saved.bytes).err().unwrap().to_string();
+        assert!(error.contains(&cause), "{error}");
         flip(segment, offset);
     }
 }

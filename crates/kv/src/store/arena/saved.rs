@@ -9,6 +9,7 @@
 //! ```
 
 use super::trailer::{TRAILER_BYTES, Trailer, decode_record};
+use super::verification::first_changed;
 use super::{Arena, Kind, Location, OFFSET_BITS};
 use crate::encoding::{get_varint, put_varint};
 use crate::store::record::Record;
@@ -24,7 +25,7 @@ impl Arena {
     /// About the size of all segments in a checkpoint.
     pub(crate) fn checkpoint_bytes(&self) -> usize {
         let pages = (self.live - self.live_heads) / super::page_bytes(self.segment_bytes);
-        self.live_heads + pages * SAVED_PAGE_BYTES
+        self.live_heads + self.live_records * TRAILER_BYTES + pages * SAVED_PAGE_BYTES
     }
 
     /// The settled segments, and then those of the log in their order.
@@ -137,29 +138,36 @@ impl Arena {
         Ok(extent)
     }
 
-    /// Ends the loading. Reads all values if they fit into `resident_bytes_max`, or to verify them.
+    /// Ends the loading. Reads and verifies all values if they fit into `resident_bytes_max`, or if `file` is suspect.
     pub(crate) fn end_loading(
         &mut self,
+        file: &ValueFile,
         resident_bytes_max: usize,
-        verifies: bool,
     ) -> io::Result<()> {
         let value_bytes: usize = self.segments.iter().flatten().map(|it| it.value_bytes).sum();
-        let fits = value_bytes <= resident_bytes_max;
+        let (fits, is_suspect) = (value_bytes <= resident_bytes_max, file.storage.is_suspect());
 
         for number in 0..self.segments.len() as u32 {
-            let segment = self.segment(number);
-            let (serial, extent) =
-                (segment.serial, segment.extent.as_ref().expect("it was loaded"));
             if fits {
-                let values = extent.try_read_all()?;
+                let (serial, values) =
+                    (self.segment(number).serial, self.read_verified(number, file)?);
                 self.evictable.extend((!values.is_empty()).then_some((serial, number)));
                 self.change(number, |segment| segment.values = Values::Closed(Arc::new(values)));
-            } else if verifies {
-                extent.try_read_all()?;
+            } else if is_suspect {
+                self.read_verified(number, file)?;
             }
             self.evacuate_if_sparse(number);
         }
         Ok(())
+    }
+
+    fn read_verified(&self, number: u32, file: &ValueFile) -> io::Result<Vec<u8>> {
+        let segment = self.segment(number);
+        let values = segment.extent.as_ref().expect("it was loaded").try_read_all()?;
+        match first_changed(&segment.heads, &values) {
+            Some(revision) => Err(file.changed_value(revision)),
+            None => Ok(values),
+        }
     }
 }
 

@@ -34,27 +34,26 @@ impl SegmentCopy {
         self.heads.len() + self.value_bytes
     }
 
-    /// The present hash of the first readable value that has changed. This may wait for the storage.
-    pub(crate) fn changed_hash(&self) -> Option<u32> {
+    /// The revision of the first readable value that has changed. This may wait for the storage.
+    pub(crate) fn first_changed(&self) -> Option<i64> {
         let values = match &self.values {
             Values::Open(values) => values,
             Values::Closed(values) => &**values,
             Values::Evicted(stored) => &stored.read_all(self.value_bytes),
         };
-
-        let mut rest = &self.heads[..];
-        while !rest.is_empty() {
-            let (_, head_bytes, trailer, place) =
-                decode_record(rest).expect("all records in memory are valid");
-            rest = &rest[head_bytes + TRAILER_BYTES..];
-            if trailer.is_obsolete {
-                continue;
-            }
-            let hash = hash_value(&values[place]);
-            if hash != trailer.value_hash {
-                return Some(hash);
-            }
-        }
-        None
+        first_changed(&self.heads, values)
     }
+}
+
+/// Like [`SegmentCopy::first_changed`], for the parts of a segment.
+pub(super) fn first_changed(mut heads: &[u8], values: &[u8]) -> Option<i64> {
+    while !heads.is_empty() {
+        let (record, head_bytes, trailer, place) =
+            decode_record(heads).expect("all records in memory are valid");
+        if !trailer.is_obsolete && hash_value(&values[place]) != trailer.value_hash {
+            return Some(record.main);
+        }
+        heads = &heads[head_bytes + TRAILER_BYTES..];
+    }
+    None
 }
