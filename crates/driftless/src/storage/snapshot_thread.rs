@@ -79,8 +79,11 @@ impl<M: Send + 'static> SnapshotThread<M> {
         std::thread::Builder::new().name(name).spawn(move || {
             let _end: oneshot::Sender<()> = end;
             let _guard = PanicGuard::new(inbox.clone(), Message::Panicked("the snapshots' thread"));
-            let mut comparing = None;
-            while let Some(work) = next_work(&waiting, &mut comparing, &mut files, &inbox) {
+            let (mut comparing, mut turn_ends) = (None, Instant::now());
+            while let Some(work) =
+                next_work(&waiting, &mut comparing, turn_ends, &mut files, &inbox)
+            {
+                let began = Instant::now();
                 if let SnapshotWork::Compare(job) = work {
                     comparing = Some((job, Duration::ZERO));
                     continue;
@@ -92,6 +95,7 @@ impl<M: Send + 'static> SnapshotThread<M> {
                     *back.lock() = machine;
                 }
                 inbox.push_events(done.into_iter().map(Event::Snapshot));
+                turn_ends = Instant::now() + began.elapsed().min(TURN_MAX);
             }
         })?;
         Ok(Self { work, cancel: CancelOnDrop::default(), returned, ended })
@@ -126,11 +130,16 @@ impl<M: Send + 'static> SnapshotThread<M> {
     }
 }
 
-/// Waits for the next job; `None` when the node stops. Meanwhile, works on `comparing` with pauses as
-/// long as the work, and adds up the time of the work.
+/// A comparison gets a turn as long as the previous job, up to this time. A single step between checkpoints that follow
+/// each other would keep its state frozen for minutes.
+const TURN_MAX: Duration = Duration::from_millis(250);
+
+/// Waits for the next job; `None` when the node stops. Meanwhile, and at least until `turn_ends`, works on `comparing`
+/// with pauses as long as the work, and adds up the time of the work.
 fn next_work<M>(
     waiting: &mpsc::Receiver<SnapshotWork<M>>,
     comparing: &mut Option<(ComparisonJob, Duration)>,
+    turn_ends: Instant,
     files: &mut impl SnapshotFiles<M>,
     inbox: &Inbox,
 ) -> Option<SnapshotWork<M>> {
@@ -142,8 +151,15 @@ fn next_work<M>(
         if let Some(done) = done {
             inbox.push(Message::Compared { done: Box::new(done), busy: *busy });
             *comparing = None;
+            break;
         }
-        match waiting.recv_timeout(took.min(PAUSE_MAX)) {
+
+        let pause = took.min(PAUSE_MAX);
+        if Instant::now() + pause < turn_ends {
+            std::thread::sleep(pause);
+            continue;
+        }
+        match waiting.recv_timeout(pause) {
             Err(mpsc::RecvTimeoutError::Timeout) => {}
             received => return received.ok(),
         }

@@ -16,6 +16,7 @@ mod operating;
 mod released_interface;
 mod separate_bootstrap;
 mod settings;
+mod slow_comparison;
 mod start;
 mod support;
 mod tls;

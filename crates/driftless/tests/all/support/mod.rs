@@ -3,6 +3,7 @@
 
 pub(crate) mod recorder;
 
+use driftless::machine::StateMachine;
 use driftless::{Builder, NodeId, NodeOptions, Running, StartError};
 pub(crate) use driftless_harness::reserve_port;
 pub(crate) use recorder::{Recorder, contents, soon};
@@ -30,8 +31,12 @@ impl Cluster {
     }
 
     pub(crate) fn builder(&self, id: u64) -> Builder<Recorder> {
+        self.builder_of(id, Recorder::default())
+    }
+
+    pub(crate) fn builder_of<M: StateMachine>(&self, id: u64, machine: M) -> Builder<M> {
         let id = NodeId(id);
-        let builder = Builder::new(id, "test", self.directory_of(id.0), Recorder::default());
+        let builder = Builder::new(id, "test", self.directory_of(id.0), machine);
         (1..)
             .map(NodeId)
             .zip(&self.addresses)
