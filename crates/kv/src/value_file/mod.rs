@@ -268,7 +268,7 @@ impl ValueFile {
 
     /// The error for a value without its hash in an intact page. It has changed in memory.
     pub(crate) fn changed_value(&self, revision: i64) -> io::Error {
-        let text = format!("{}: a value of revision {revision} is damaged", self.storage.name());
+        let text = format!("{}: revision {revision} has changed in memory", self.storage.name());
         io::Error::new(io::ErrorKind::InvalidData, text)
     }
 

@@ -142,7 +142,7 @@ fn a_value_that_changes_in_memory_is_lost_unless_it_is_obsolete() {
     assert!(compared(&mut store) == expected);
     for (segment, offset, revision) in [(0, 10_000, 3), (1, 0, 106), (2, 1_000_000, 310)] {
         flip(segment, offset);
-        let cause = format!("values: a value of revision {revision} is damaged");
+        let cause = format!("values: revision {revision} has changed in memory");
         let lost = catch_unwind(AssertUnwindSafe(|| compared(&mut store))).unwrap_err();
         assert_eq!(lost.downcast_ref(), Some(&format!("a value is lost: {cause}")));
 
