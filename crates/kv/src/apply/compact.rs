@@ -8,7 +8,7 @@
 
 use crate::cost::BYTES_PER_KEY;
 use crate::reply::{ApplyError, CompactionResponse};
-use crate::store::arena::{Cursor, Kind};
+use crate::store::arena::Cursor;
 use crate::store::index::Packing;
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
@@ -199,7 +199,7 @@ impl StoreState {
                 versioned.arena.record(location).encode(&mut bytes);
                 let (record, _) =
                     Record::decode(bytes.load()).expect("the record was encoded above");
-                let moved = versioned.arena.append(Kind::Settled, &record);
+                let moved = versioned.arena.append_copy(&record, location);
                 versioned.arena.mark_obsolete(location);
                 (Some(versioned.relocate(entry, n, moved)), ())
             });

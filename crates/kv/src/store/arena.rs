@@ -230,6 +230,16 @@ impl Arena {
         location
     }
 
+    /// Stores a copy of the record at `original` in a settled segment. It keeps its hash, also if its value has changed.
+    pub(crate) fn append_copy(&mut self, record: &Record<'_>, original: Location) -> Location {
+        let value_hash = self.value_hash(original);
+        let copy = self.append(Kind::Settled, record);
+        let at = copy.offset() + self.record_and_head_bytes(copy).1;
+        let segment = self.segment_mut(copy.segment());
+        segment.set_trailer(at, Trailer { value_hash, ..segment.trailer(at) });
+        copy
+    }
+
     /// Stores a valid record of revision `main` whose head is already encoded.
     #[inline]
     pub(crate) fn append_encoded(
@@ -378,7 +388,7 @@ impl Arena {
         self.change(number, |segment| {
             let at = location.offset() + head_bytes;
             let trailer = Trailer { is_obsolete: true, ..segment.trailer(at) };
-            segment.heads[at..at + TRAILER_BYTES].copy_from_slice(&trailer.encode());
+            segment.set_trailer(at, trailer);
 
             let pages = segment.pages.used_pages();
             segment.pages.remove(trailer.value_offset..trailer.value_offset + length);

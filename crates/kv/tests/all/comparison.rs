@@ -111,8 +111,8 @@ impl StoredValues for Unchecked {
     }
 }
 
-#[test]
-fn a_value_that_changes_in_memory_is_lost_unless_it_is_obsolete() {
+/// A store whose keys `k2` to `k399` have these revisions, and values of 10 kB.
+fn store_in_memory() -> (Store, Arc<Memory>) {
     let (memory, mut builder) = (Arc::new(Memory::default()), StoreBuilder::new());
     builder.keep_values_in(evicting(4096, 0).1, 0);
     builder.leave_values_in(Some(Arc::<Memory>::clone(&memory)));
@@ -130,7 +130,24 @@ fn a_value_that_changes_in_memory_is_lost_unless_it_is_obsolete() {
         };
         builder.add_version(&version).unwrap();
     }
-    let mut store = builder.finish(0, 0);
+    (builder.finish(0, 0), memory)
+}
+
+#[test]
+#[should_panic(expected = "revision 2 has changed in memory")]
+fn a_value_that_has_changed_in_memory_is_also_lost_after_its_segment_was_moved() {
+    let (mut store, memory) = store_in_memory();
+    memory.0.lock().unwrap()[0].0.lock().unwrap()[0] ^= 1;
+    let revision = (3..200).fold(0, |_, key| do_put(&mut store, &format!("k{key}"), ""));
+    do_compact(&mut store, revision).unwrap();
+    while store.reader().sweep() | store.reader().transfer_values() {}
+    assert_eq!(Arc::strong_count(&memory.0.lock().unwrap()[0]), 1, "the segment is released");
+    compared(&mut store);
+}
+
+#[test]
+fn a_value_that_changes_in_memory_is_lost_unless_it_is_obsolete() {
+    let (mut store, memory) = store_in_memory();
     let revision = do_put(&mut store, "k2", "the first value is obsolete");
     do_compact(&mut store, revision).unwrap();
     while store.reader().sweep() {}

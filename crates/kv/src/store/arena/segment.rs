@@ -2,7 +2,7 @@
 
 use super::Kind;
 use super::page_uses::PageUses;
-use super::trailer::Trailer;
+use super::trailer::{TRAILER_BYTES, Trailer};
 use crate::store::value::Values;
 use crate::value_file::Extent;
 use std::sync::Arc;
@@ -74,6 +74,10 @@ impl Segment {
     #[inline]
     pub(super) fn trailer(&self, offset: usize) -> Trailer {
         Trailer::decode(&self.heads[offset..]).expect("it follows each head")
+    }
+
+    pub(super) fn set_trailer(&mut self, offset: usize, trailer: Trailer) {
+        self.heads[offset..offset + TRAILER_BYTES].copy_from_slice(&trailer.encode());
     }
 
     pub(super) fn needed_pages(&self) -> Box<[bool]> {
