@@ -129,7 +129,7 @@ impl Store {
     fn freeze_for(&self, file: &Arc<ValueFile>) -> Checkpoint {
         let hold = Hold::new(file, Vec::new());
         let content = Box::new(FrozenState::new(Arc::clone(&self.shared), Some(Arc::clone(&hold))));
-        let copy_bytes = self.shared.state.read().versioned.arena.bytes().1 as u64;
+        let copy_bytes = self.shared.state.read().used_record_bytes() as u64;
         Checkpoint { content, copy_bytes, release: hold.into_release() }
     }
 

@@ -40,6 +40,8 @@ pub struct Size {
     pub total_bytes: u64,
     /// The size of the readable data, and of the compacted versions that clients still read.
     pub in_use_bytes: u64,
+    /// The size of the compacted versions that only snapshots and backups still read.
+    pub held_bytes: u64,
 }
 
 /// A handle for reads. It is cheap to clone, can be used from any thread, and stays valid when
@@ -323,14 +325,14 @@ impl Reader {
     /// The approximate size of the store.
     pub fn size(&self) -> Size {
         let state = self.shared.state.read();
-        let (held, live) = state.versioned.arena.bytes();
-        let live = live.saturating_sub(state.sweep.held.bytes);
+        let (records, live) = (state.versioned.arena.bytes().0, state.used_record_bytes());
         let index = state.index.bytes();
         let (histories, used) = state.versioned.histories_bytes();
         let leases = state.leases.bytes();
         Size {
-            total_bytes: (held + index + histories + leases) as u64,
+            total_bytes: (records + index + histories + leases) as u64,
             in_use_bytes: (live + index + used + leases) as u64,
+            held_bytes: state.sweep.held.bytes as u64,
         }
     }
 
@@ -340,7 +342,7 @@ impl Reader {
         const HEAD_BYTES: usize = 12;
         let state = self.shared.state.read();
         let latest = state.index.latest_bytes + state.live_keys * HEAD_BYTES;
-        state.versioned.arena.bytes().1.saturating_sub(latest + state.sweep.held.bytes) as u64
+        state.used_record_bytes().saturating_sub(latest) as u64
     }
 
     /// The alarms that clients have raised.

@@ -26,7 +26,7 @@ pub(crate) type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Holder {
     Client,
-    /// The member saves or compares its state.
+    /// The member saves, sends or compares its state.
     Member,
 }
 
@@ -178,14 +178,14 @@ impl Shared {
         Pin { shared: Arc::clone(self), revision, holder, generation, has_locations: false }
     }
 
-    /// Like [`Shared::pin`]. Also, the versions keep their locations.
+    /// Like [`Shared::pin_for_member`]. Also, the versions keep their locations.
     pub(crate) fn pin_locations(
         self: &Arc<Self>,
         under: &RwLockReadGuard<'_, StoreState>,
         revision: i64,
     ) -> Pin {
         self.location_pins.fetch_add(1, Ordering::AcqRel);
-        let mut pin = self.pin(under, revision);
+        let mut pin = self.pin_for_member(under, revision);
         pin.has_locations = true;
         pin
     }

@@ -29,6 +29,11 @@ pub trait ValueStorage: Send + Sync {
     /// Shortens the file, if that is possible.
     fn truncate(&self, length: u64);
 
+    /// The free space of its disk. `None` if that has no known limit.
+    fn available_bytes(&self) -> Option<u64> {
+        None
+    }
+
     /// Whether the file may grow beyond `used_bytes` while snapshots contain all values. They need the disk more.
     fn may_grow_beside_snapshots(&self, used_bytes: u64) -> bool;
 

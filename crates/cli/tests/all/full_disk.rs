@@ -5,7 +5,8 @@ use crate::common::cluster::Cluster;
 use crate::common::migration::Migration;
 use crate::common::{Client, DRIFTLESS, Process, command, eventually, get, has_etcd, succeeded};
 use std::fs;
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
@@ -154,6 +155,34 @@ fn a_leader_with_a_full_disk_transfers_its_leadership() {
     }
     assert_ne!(cluster.leader(), "n1");
     assert_eq!(cluster.exec(&["get", "--prefix", "big/", "--count"]), "120\n");
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn a_download_that_hangs_ends_before_its_history_fills_the_disk() {
+    let mut cluster = Cluster::of(1);
+    let Some(_disk) = SmallDisk::mount(&cluster, "n1", 1500) else { return };
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
+    cluster.expect_ready("n1");
+    let overwrite_50_mb = || {
+        for key in 0..50 {
+            succeeded(&put_large(&cluster, "n1", &key.to_string()));
+        }
+        cluster.exec(&["compact"]);
+    };
+    overwrite_50_mb();
+
+    let mut download = TcpStream::connect(cluster.endpoint("n1")).expect("it listens");
+    let request = "POST /v3/maintenance/snapshot HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\
+                   Content-Length: 2\r\n\r\n{}";
+    download.write_all(request.as_bytes()).expect("it reads");
+    download.read_exact(&mut [0; 1000]).expect("the download begins");
+    (0..30).for_each(|_| overwrite_50_mb());
+
+    let mut rest = String::new();
+    download.read_to_string(&mut rest).expect("the response ends");
+    let last_line = rest.lines().rfind(|line| line.starts_with('{')).expect("it has messages");
+    assert!(last_line.contains("no space for the revisions"), "{last_line:.200}");
 }
 
 #[test]

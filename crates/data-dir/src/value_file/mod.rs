@@ -103,12 +103,6 @@ impl ValueFile {
         Ok(self.file.get_or_init(|| file))
     }
 
-    /// `None` if the file system has no known limit.
-    fn available_bytes(&self) -> Option<u64> {
-        let disk = rustix::fs::statvfs(&self.directory).ok().filter(|disk| disk.f_blocks > 0)?;
-        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
-    }
-
     /// Logs the first of several failures. A restore reports them itself.
     fn note_failure(&self, why: &dyn std::fmt::Display) {
         if !self.has_failed.swap(true, Relaxed) && self.kind != Kind::OfNewMember {
@@ -179,6 +173,11 @@ impl ValueStorage for ValueFile {
 
     fn truncate(&self, length: u64) {
         let _ = self.file.get().map(|file| file.set_len(length));
+    }
+
+    fn available_bytes(&self) -> Option<u64> {
+        let disk = rustix::fs::statvfs(&self.directory).ok().filter(|disk| disk.f_blocks > 0)?;
+        Some(disk.f_bavail.saturating_mul(disk.f_frsize))
     }
 
     fn may_grow_beside_snapshots(&self, used_bytes: u64) -> bool {

@@ -14,11 +14,8 @@ use std::time::{Duration, Instant};
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval of attempts while compacted values are released.
 const EVACUATION_INTERVAL: Duration = Duration::from_millis(2);
-/// A file keeps its spare pages for new values, unless they exceed both this size and the needed pages.
+/// A file keeps its spare pages for new values, unless they exceed both this size and the needed pages, or the disk is tight.
 const SPARE_BYTES_MIN: u64 = 1 << 20;
-/// It keeps none if the disk has less than this besides the space for a copy of the store. The log refuses writes a
-/// little later.
-const TIGHT_BYTES: u64 = 512 << 20;
 
 /// The thread. It stops when this is dropped.
 pub struct ValueThread {
@@ -64,7 +61,7 @@ fn run(file: &ValueFile, reader: &Reader, is_stopped: &AtomicBool) {
         let _ = reader.sync_values();
 
         reader.collect_free_pages();
-        returns_spare = returns_spare || has_too_much_spare(file, reader.value_file_size());
+        returns_spare = returns_spare || has_too_much_spare(reader);
         if returns_spare {
             returns_spare = reader.return_spare_pages();
             thread::sleep(began.elapsed().min(IDLE_INTERVAL));
@@ -80,10 +77,7 @@ fn run(file: &ValueFile, reader: &Reader, is_stopped: &AtomicBool) {
 }
 
 /// Under a steady load, the next values fill the spare pages. To return those would only fragment the file.
-fn has_too_much_spare(
-    file: &ValueFile,
-    ValueFileSize { needed, spare, .. }: ValueFileSize,
-) -> bool {
-    let is_tight = || file.available_bytes().is_some_and(|free| free < needed + TIGHT_BYTES);
-    spare > needed.max(SPARE_BYTES_MIN) || spare > 0 && is_tight()
+fn has_too_much_spare(reader: &Reader) -> bool {
+    let ValueFileSize { needed, spare, .. } = reader.value_file_size();
+    spare > needed.max(SPARE_BYTES_MIN) || spare > 0 && reader.is_disk_tight()
 }

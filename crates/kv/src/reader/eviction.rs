@@ -8,6 +8,8 @@ use std::sync::atomic::Ordering::Relaxed;
 /// A further checkpoint must free at least this much.
 const WORTH_BYTES: u64 = 16 << 20;
 const WORTH_BYTES_ON_FULL_DISK: u64 = 256 << 10;
+/// A disk is tight if it has less than this besides the space for a copy of the store.
+const TIGHT_BYTES: u64 = 512 << 20;
 
 /// The result of [`Reader::value_file_size`], in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -63,13 +65,21 @@ impl Reader {
         }
     }
 
+    /// Whether the disk of the value file has so little space that the log will soon refuse writes.
+    pub fn is_disk_tight(&self) -> bool {
+        let available =
+            self.shared().eviction.get().and_then(|it| it.file.storage.available_bytes());
+        let copy_bytes = self.shared().state.read().used_record_bytes() as u64;
+        available.is_some_and(|available| available < copy_bytes + TIGHT_BYTES)
+    }
+
     /// Whether a further checkpoint frees enough disk space to be worth its writes.
     pub fn needs_checkpoint(&self, is_disk_full: bool) -> bool {
         let Some(eviction) = self.eviction_with_state() else { return false };
         let ValueFileSize { needed, obsolete, .. } = self.value_file_size();
         let state = self.shared().state.read();
         let arena = &state.versioned.arena;
-        let live = arena.bytes().1 as u64;
+        let live = state.used_record_bytes() as u64;
 
         let frees_snapshot = !eviction.is_in_checkpoint.load(Relaxed);
         if frees_snapshot && live >= WORTH_BYTES_ON_FULL_DISK {

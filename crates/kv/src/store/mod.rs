@@ -119,6 +119,11 @@ impl StoreState {
         }
     }
 
+    /// The size of the records, except the compacted ones that only a snapshot needs.
+    pub(crate) fn used_record_bytes(&self) -> usize {
+        self.versioned.arena.bytes().1.saturating_sub(self.sweep.held.bytes)
+    }
+
     /// Removes all keys with their history, and all leases.
     pub(crate) fn clear(&mut self) {
         let segment_bytes = self.versioned.arena.segment_bytes();

@@ -391,3 +391,36 @@ fn no_checkpoint_follows_a_failed_sync() {
     assert!(try_save(&mut store).is_err());
     assert!(try_save(&mut store).is_err());
 }
+
+/// The log keeps that much disk space free, so compacted history would otherwise count twice.
+#[test]
+fn the_size_of_a_copy_excludes_the_history_that_a_follower_or_a_backup_keeps() {
+    let (mut store, _) = evicting(4096, 0);
+    let overwrite = |store: &mut Store| {
+        let revision = fill(store, 0..1000);
+        do_compact(store, revision).unwrap();
+        while store.reader().sweep() {}
+        freeze(store).copy_bytes
+    };
+    let alone = overwrite(&mut store);
+
+    let _readers = (store.freeze_copy(), store.reader().history());
+    for round in 1..4 {
+        assert!(overwrite(&mut store).abs_diff(alone) < alone / 20);
+        let held = store.reader().size().held_bytes;
+        assert!(held.abs_diff(round * alone) < alone / 10, "round {round}: {held}");
+    }
+}
+
+#[test]
+fn the_size_of_a_checkpoint_is_known_in_advance() {
+    for value_bytes in [0, 10, 6000] {
+        let (mut store, _) = evicting(1 << 19, 0);
+        store.use_version(store.newest_version());
+        for key in 0..1000 {
+            do_put(&mut store, &format!("k{key}"), &"v".repeat(value_bytes));
+        }
+        let (expected, bytes) = (store.snapshot_bytes(), save(&mut store).bytes.len() as u64);
+        assert!(expected.abs_diff(bytes) < bytes / 10, "{value_bytes}: {expected}, not {bytes}");
+    }
+}

@@ -1,9 +1,11 @@
 //! Compaction frees memory in small steps that do not delay requests.
 
 use crate::random::Random;
-use crate::support::{do_compact, do_delete, do_put, snapshot};
-use driftless_kv::{RangeRequest, Store};
+use crate::support::{do_compact, do_delete, do_put, range, snapshot};
+use driftless_kv::{PinnedRange, RangeRequest, Store};
 use driftless_machine::StateMachine;
+use std::any::Any;
+use std::collections::VecDeque;
 
 /// Enough commands to complete any compaction in these tests.
 fn idle(store: &mut Store) {
@@ -150,7 +152,7 @@ fn a_store_is_not_evacuating_while_a_backup_prevents_that() {
     assert!(!reader.is_evacuating() && reader.size().total_bytes < before / 4);
 }
 
-/// Two stores get the same commands, and one of them begins and ends snapshots.
+/// Two stores get the same commands, and one of them begins and ends snapshots and backups.
 #[test]
 fn compacted_versions_are_not_in_use_because_of_a_snapshot() {
     let in_use = |store: &Store| {
@@ -160,11 +162,12 @@ fn compacted_versions_are_not_in_use_because_of_a_snapshot() {
     for seed in 1..20 {
         let mut random = Random(seed);
         let mut stores = [(); 2].map(|()| Store::with_segment_bytes(8192));
-        let mut snapshots = std::collections::VecDeque::new();
+        let mut snapshots = VecDeque::<Box<dyn Any>>::new();
         for round in 0..30 {
-            match random.below(4) {
-                0 => snapshots.push_back(stores[0].snapshot()),
-                1 => drop(snapshots.pop_front()),
+            match random.below(8) {
+                0 => snapshots.push_back(Box::new(stores[0].snapshot())),
+                1 => snapshots.push_back(Box::new(stores[0].reader().history())),
+                2 | 3 => drop(snapshots.pop_front()),
                 _ => {}
             }
             for _ in 0..40 {
@@ -196,7 +199,7 @@ fn compacted_versions_are_not_in_use_because_of_a_snapshot() {
 #[test]
 fn compacted_versions_are_in_use_while_a_client_reads_them() {
     let mut store = Store::new();
-    let _readers = (store.snapshot(), store.reader().history());
+    let _readers = (store.snapshot(), PinnedRange::new(&store.reader(), range("k", "l")).unwrap());
     for _ in 0..100 {
         let revision = do_put(&mut store, "key", &"v".repeat(1000));
         do_compact(&mut store, revision).unwrap();

@@ -174,10 +174,10 @@ async fn the_keys_of_an_unread_list_fail_no_write_that_fits_the_quota() {
 }
 
 #[tokio::test]
-async fn a_slow_snapshot_ends_only_when_it_keeps_a_full_store_from_being_compacted() {
+async fn a_slow_snapshot_fails_no_write_and_ends_when_it_keeps_more_than_the_quota() {
     let limits = Limits { quota_bytes: 10 * MIB as u64, ..Limits::default() };
     let server = start_with(limits, ConnectionLimits::default()).await;
-    fill(&server, 12, MIB);
+    fill(&server, 8, MIB);
     let client = connect(&server, 65_535, 1 << 30).await;
     let mut snapshots = Vec::new();
     for _ in 0..2 {
@@ -186,10 +186,19 @@ async fn a_slow_snapshot_ends_only_when_it_keeps_a_full_store_from_being_compact
         read(&mut snapshot, 1).await.unwrap();
         snapshots.push(snapshot);
     }
-    assert!(read(&mut snapshots[0], usize::MAX).await.unwrap() > 12 * MIB);
-    server.compact(server.delete("k", "l").await.header.unwrap().revision).await;
-    let is_compacted = || server.backend.reader().size().in_use_bytes < MIB as u64;
-    wait_until("the history is released", is_compacted).await;
+    let overwrite = async |times| {
+        for _ in 0..times {
+            server.compact(server.put("k0", &"v".repeat(MIB)).await).await;
+        }
+    };
+
+    overwrite(8).await;
+    sleep(Duration::from_millis(500)).await;
+    assert!(read(&mut snapshots[0], usize::MAX).await.unwrap() > 8 * MIB);
+
+    overwrite(4).await;
+    let is_released = || server.backend.reader().size().total_bytes < 12 * MIB as u64;
+    wait_until("the history is released", is_released).await;
     assert!(read(&mut snapshots[1], usize::MAX).await.unwrap() < MIB);
     assert_eq!(snapshots[1].trailers().await.unwrap().unwrap()["grpc-status"], "14");
 }

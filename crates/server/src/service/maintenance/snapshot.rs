@@ -1,10 +1,10 @@
 //! `Maintenance.Snapshot`: a snapshot file in etcd's format, written while it is sent.
 //!
 //! It contains the state of one moment, while more writes are applied. The memory does not depend on the
-//! size of the store, and a slow client only keeps compacted versions from being removed, until writes need
-//! that space.
+//! size of the store, and a slow client only keeps compacted versions from being removed. These do not count
+//! against the quota, and the call ends before writes need their disk space.
 
-use super::{Maintenance, RECLAIM_INTERVAL};
+use super::{Maintenance, PINNED_BYTES_MAX};
 use crate::backend::Backend;
 use crate::grpc::encode;
 use crate::service::budget::{Budget, Kind};
@@ -18,15 +18,19 @@ use driftless_backup::snapshot_stream::{ClusterData, SnapshotPlan, StreamError};
 use driftless_kv::Reader;
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::time::sleep;
 
 /// The size of the data in a response, as in etcd.
 const BLOB_BYTES: usize = 32 << 10;
 
+/// How often to check the size of the compacted versions that are kept.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
 const NEEDS_SPACE: Status = Status::new(
     Code::Unavailable,
-    "driftless: the snapshot was not completed: it kept compacted revisions, and the member \
-     refuses writes for lack of space: download it again",
+    "driftless: the snapshot was not completed: the member has no space for the revisions that \
+     were compacted meanwhile: download it again, or from a member with more disk space or quota",
 );
 
 impl<B: Backend> Maintenance<B> {
@@ -42,14 +46,26 @@ impl<B: Backend> Maintenance<B> {
         let pb::SnapshotRequest {} = only_request(requests).await?;
         self.member.wait_until_complete(call).await?;
         let compacted = store.compact_revision();
-        let blocks_writes = async {
-            while store.compact_revision() == compacted || self.member.refuses_writes().is_none() {
-                sleep(RECLAIM_INTERVAL).await;
+        let holds_too_much = async {
+            while store.compact_revision() == compacted
+                || store.size().held_bytes <= self.held_bytes_max(store)
+            {
+                sleep(CHECK_INTERVAL).await;
             }
         };
         tokio::select! {
             sent = self.send_snapshot(store, responses, budget) => sent,
-            () = blocks_writes => Err(NEEDS_SPACE),
+            () = holds_too_much => Err(NEEDS_SPACE),
+        }
+    }
+
+    /// The size of the compacted versions that snapshots may keep. Their keys are in memory, so a large disk is no limit.
+    fn held_bytes_max(&self, store: &Reader) -> u64 {
+        let quota = u64::try_from(self.member.quota()).unwrap_or(u64::MAX);
+        match () {
+            () if self.member.backend().status().low_space => 0,
+            () if store.is_disk_tight() => quota.min(PINNED_BYTES_MAX as u64),
+            () => quota,
         }
     }
 
