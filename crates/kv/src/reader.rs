@@ -40,7 +40,7 @@ pub struct Size {
     pub total_bytes: u64,
     /// The size of the readable data, and of the compacted versions that clients still read.
     pub in_use_bytes: u64,
-    /// The size of the compacted versions that only snapshots and backups still read.
+    /// The size of the compacted versions that only the member keeps, such as for a snapshot or a backup.
     pub held_bytes: u64,
 }
 

@@ -26,7 +26,7 @@ pub(crate) type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Holder {
     Client,
-    /// The member saves, sends or compares its state.
+    /// The member saves, sends or compares its state, or waits for a first watcher.
     Member,
 }
 

@@ -62,10 +62,10 @@ pub struct Follower {
 }
 
 impl Follower {
-    /// Starts at the current revision.
+    /// Starts at the current revision. Until it reads, it serves no client, so what it keeps does not count as used.
     pub(crate) fn new(shared: &Arc<Shared>) -> Self {
         let state = shared.state.read();
-        let pin = shared.pin(&state, state.revision);
+        let pin = shared.pin_for_member(&state, state.revision);
         Self { shared: Arc::clone(shared), pin, next_revision: state.revision + 1 }
     }
 

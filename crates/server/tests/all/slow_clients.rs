@@ -174,6 +174,15 @@ async fn the_keys_of_an_unread_list_fail_no_write_that_fits_the_quota() {
 }
 
 #[tokio::test]
+async fn a_compaction_makes_room_for_the_very_next_write() {
+    let limits = Limits { quota_bytes: 3 * MIB as u64, ..Limits::default() };
+    let server = start_with(limits, ConnectionLimits::default()).await;
+    for _ in 0..20 {
+        server.compact(server.put("k", &"v".repeat(MIB)).await).await;
+    }
+}
+
+#[tokio::test]
 async fn a_slow_snapshot_fails_no_write_and_ends_when_it_keeps_more_than_the_quota() {
     let limits = Limits { quota_bytes: 10 * MIB as u64, ..Limits::default() };
     let server = start_with(limits, ConnectionLimits::default()).await;
