@@ -39,16 +39,15 @@ pub fn save_snapshot<'a>(
     path: &'a Path,
 ) -> BoxedFuture<'a, Result<SavedSnapshot, CopyError>> {
     Box::pin(async move {
-        let mut candidates = Candidates::new(cluster, 0);
-        while let Some(candidate) = candidates.next().await {
-            let member = cluster.only(candidate.endpoint);
-            if candidate.failure().is_none() && member.current_header(WHAT).await.is_ok() {
-                match save_to(&member, path).await {
-                    Err(error) if error.is_unanswered() => {}
-                    saved => return Ok(SavedSnapshot { bytes: saved?, is_confirmed: true }),
-                }
-            }
+        let mut saved = save_confirmed(cluster, path).await;
+        // The member may have restarted.
+        if matches!(&saved, Some(Err(error)) if error.is_unanswered()) {
+            saved = save_confirmed(cluster, path).await.or(saved);
         }
+        if let Some(saved) = saved {
+            return Ok(SavedSnapshot { bytes: saved?, is_confirmed: true });
+        }
+
         match save_to(cluster, path).await {
             // With a user, the login fails before a member can name the remedy.
             Err(CopyError::Cluster(error)) if error.is_unanswered() && !names_recovery(&error) => {
@@ -57,6 +56,21 @@ pub fn save_snapshot<'a>(
             saved => Ok(SavedSnapshot { bytes: saved?, is_confirmed: false }),
         }
     })
+}
+
+/// Tries each member that has all acknowledged writes. `None` if there is none.
+async fn save_confirmed(cluster: &Cluster, path: &Path) -> Option<Result<u64, CopyError>> {
+    let (mut candidates, mut unanswered) = (Candidates::new(cluster, 0), None);
+    while let Some(candidate) = candidates.next().await {
+        let member = cluster.only(candidate.endpoint);
+        if candidate.failure().is_none() && member.current_header(WHAT).await.is_ok() {
+            match save_to(&member, path).await {
+                Err(error) if error.is_unanswered() => unanswered = Some(Err(error)),
+                saved => return Some(saved),
+            }
+        }
+    }
+    unanswered
 }
 
 /// Whether a member has advised a recovery itself. Members of 0.1.7 say that only in the text of a status.
