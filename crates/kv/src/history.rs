@@ -32,7 +32,7 @@ const SCAN_VERSIONS: usize = 1 << 20;
 pub struct StateReplaced;
 
 /// The content of a store at one moment, while more commands are applied. Its versions are kept until
-/// this is dropped. The quota does not limit them, so the caller must watch [`Size::held_bytes`](crate::Size::held_bytes).
+/// this is dropped. The quota does not limit them, so the caller must ask [`Reader::holds_more_than`].
 pub struct History {
     shared: Arc<Shared>,
     pin: Pin,

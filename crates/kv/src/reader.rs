@@ -40,8 +40,6 @@ pub struct Size {
     pub total_bytes: u64,
     /// The size of the readable data, and of the compacted versions that clients still read.
     pub in_use_bytes: u64,
-    /// The size of the compacted versions that only the member keeps, such as for a snapshot or a backup.
-    pub held_bytes: u64,
 }
 
 /// A handle for reads. It is cheap to clone, can be used from any thread, and stays valid when
@@ -325,15 +323,27 @@ impl Reader {
     /// The approximate size of the store.
     pub fn size(&self) -> Size {
         let state = self.shared.state.read();
-        let (records, live) = (state.versioned.arena.bytes().0, state.used_record_bytes());
-        let index = state.index.bytes();
-        let (histories, used) = state.versioned.histories_bytes();
+        let (records, used_records) = (state.versioned.arena.bytes().0, state.used_record_bytes());
         let leases = state.leases.bytes();
+
+        // An entry of the index needs one version that is in use, and a history a further one.
+        let versions = state.used_records();
+        let (index, used_index) = state.index.bytes(versions);
+        let (histories, used_histories) =
+            state.versioned.histories_bytes(versions.saturating_sub(state.live_keys));
         Size {
             total_bytes: (records + index + histories + leases) as u64,
-            in_use_bytes: (live + index + used + leases) as u64,
-            held_bytes: state.sweep.held.bytes as u64,
+            in_use_bytes: (used_records + used_index + used_histories + leases) as u64,
         }
+    }
+
+    /// Whether a snapshot that began at `compact_revision` keeps more than about `bytes_max` from being removed. What
+    /// only an older snapshot keeps does not count.
+    pub fn holds_more_than(&self, compact_revision: i64, bytes_max: usize) -> bool {
+        let state = self.shared.state.read();
+        let arena = &state.versioned.arena;
+        state.sweep.held.bytes > bytes_max
+            && compact_revision < arena.revision_before(state.compact_revision, bytes_max)
     }
 
     /// About how much a compaction of all history would free.

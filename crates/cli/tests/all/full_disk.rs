@@ -161,7 +161,7 @@ fn a_leader_with_a_full_disk_transfers_its_leadership() {
 #[ignore = "long: .ci/run runs it"]
 fn a_download_that_hangs_ends_before_its_history_fills_the_disk() {
     let mut cluster = Cluster::of(1);
-    let Some(_disk) = SmallDisk::mount(&cluster, "n1", 1500) else { return };
+    let Some(_disk) = SmallDisk::mount(&cluster, "n1", 600) else { return };
     cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
     cluster.expect_ready("n1");
     let overwrite_50_mb = || {
@@ -177,7 +177,7 @@ fn a_download_that_hangs_ends_before_its_history_fills_the_disk() {
                    Content-Length: 2\r\n\r\n{}";
     download.write_all(request.as_bytes()).expect("it reads");
     download.read_exact(&mut [0; 1000]).expect("the download begins");
-    (0..30).for_each(|_| overwrite_50_mb());
+    (0..12).for_each(|_| overwrite_50_mb());
 
     let mut rest = String::new();
     download.read_to_string(&mut rest).expect("the response ends");

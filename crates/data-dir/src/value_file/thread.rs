@@ -14,8 +14,11 @@ use std::time::{Duration, Instant};
 const IDLE_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval of attempts while compacted values are released.
 const EVACUATION_INTERVAL: Duration = Duration::from_millis(2);
-/// A file keeps its spare pages for new values, unless they exceed both this size and the needed pages, or the disk is tight.
+/// A file keeps its spare pages for new values, unless they exceed both this size and the needed pages.
 const SPARE_BYTES_MIN: u64 = 1 << 20;
+/// It keeps none if the disk has less than this besides the space for a copy of the store. The log refuses writes a
+/// little later.
+const TIGHT_BYTES: u64 = 512 << 20;
 
 /// The thread. It stops when this is dropped.
 pub struct ValueThread {
@@ -79,5 +82,6 @@ fn run(file: &ValueFile, reader: &Reader, is_stopped: &AtomicBool) {
 /// Under a steady load, the next values fill the spare pages. To return those would only fragment the file.
 fn has_too_much_spare(reader: &Reader) -> bool {
     let ValueFileSize { needed, spare, .. } = reader.value_file_size();
-    spare > needed.max(SPARE_BYTES_MIN) || spare > 0 && reader.is_disk_tight()
+    let is_tight = || reader.free_disk_bytes().is_some_and(|free| free < TIGHT_BYTES);
+    spare > needed.max(SPARE_BYTES_MIN) || spare > 0 && is_tight()
 }

@@ -12,7 +12,7 @@ use crate::store::arena::Cursor;
 use crate::store::index::Packing;
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
-use crate::store::{Held, StoreState, Sweep};
+use crate::store::{StoreState, Sweep};
 
 /// Maximum number of versions of one key that are removed in one step.
 const TRIM_MAX: usize = 64;
@@ -114,9 +114,6 @@ impl StoreState {
     /// Otherwise a long snapshot would fill the quota with compacted history.
     fn count_held(&mut self, horizon: i64, needed_from: i64, budget: &mut usize) {
         let Self { index, versioned, sweep: Sweep { held, edge, .. }, .. } = self;
-        if held.horizon != horizon {
-            *held = Held { horizon, ..Held::default() };
-        }
 
         // If any budget is left, the removal has passed the horizon.
         held.cursor = versioned.arena.clamp(held.cursor.max(*edge));
@@ -135,8 +132,10 @@ impl StoreState {
             let replaced = earlier.checked_sub(1).map(|n| versioned.get(entry, n));
             let replaced = replaced.filter(|it| versioned.arena.record(*it).value.is_some());
             let deletion = record.value.is_none().then_some(location);
-            let sizes = replaced.into_iter().chain(deletion).map(|it| versioned.arena.size(it));
-            held.bytes += sizes.sum::<usize>();
+            for version in replaced.into_iter().chain(deletion) {
+                held.records += 1;
+                held.bytes += versioned.arena.size(version);
+            }
         }
     }
 
@@ -156,6 +155,8 @@ impl StoreState {
 
     /// Removes the versions of a key that are not readable from `horizon` on.
     fn trim(&mut self, key: &[u8], horizon: i64) {
+        let (records, bytes) =
+            (self.versioned.arena.live_records(), self.versioned.arena.bytes().1);
         self.index.update(&mut self.versioned, key, |versioned, entry| {
             let left = entry.and_then(|entry| {
                 let garbage = versioned.retained(entry, horizon, i64::MAX).start;
@@ -163,6 +164,11 @@ impl StoreState {
             });
             (left, ())
         });
+
+        // The held versions are the oldest ones, so they are removed first.
+        let (arena, held) = (&self.versioned.arena, &mut self.sweep.held);
+        held.records = held.records.saturating_sub(records - arena.live_records());
+        held.bytes = held.bytes.saturating_sub(bytes - arena.bytes().1);
     }
 
     /// Moves the readable records of a sparse segment, then releases it. Returns whether there

@@ -8,8 +8,6 @@ use std::sync::atomic::Ordering::Relaxed;
 /// A further checkpoint must free at least this much.
 const WORTH_BYTES: u64 = 16 << 20;
 const WORTH_BYTES_ON_FULL_DISK: u64 = 256 << 10;
-/// A disk is tight if it has less than this besides the space for a copy of the store.
-const TIGHT_BYTES: u64 = 512 << 20;
 
 /// The result of [`Reader::value_file_size`], in bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,12 +63,10 @@ impl Reader {
         }
     }
 
-    /// Whether the disk of the value file has so little space that the log will soon refuse writes.
-    pub fn is_disk_tight(&self) -> bool {
-        let available =
-            self.shared().eviction.get().and_then(|it| it.file.storage.available_bytes());
-        let copy_bytes = self.shared().state.read().used_record_bytes() as u64;
-        available.is_some_and(|available| available < copy_bytes + TIGHT_BYTES)
+    /// The free space on the disk of the value file, besides that for a copy of the store. `None` if it has no known limit.
+    pub fn free_disk_bytes(&self) -> Option<u64> {
+        let available = self.shared().eviction.get()?.file.storage.available_bytes()?;
+        Some(available.saturating_sub(self.shared().state.read().used_record_bytes() as u64))
     }
 
     /// Whether a further checkpoint frees enough disk space to be worth its writes.

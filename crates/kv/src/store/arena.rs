@@ -152,6 +152,11 @@ impl Arena {
         (self.sums.total, self.live)
     }
 
+    /// The number of readable records.
+    pub(crate) fn live_records(&self) -> usize {
+        self.live_records
+    }
+
     fn segment(&self, segment: u32) -> &Segment {
         self.segments[segment as usize].as_ref().expect("a location is in an existing segment")
     }

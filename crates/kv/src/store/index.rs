@@ -58,9 +58,11 @@ impl Index {
         Self { leaves, entries: 0, blocks: Blocks::new(segment_bytes, -1), latest_bytes: 0 }
     }
 
-    /// The approximate size.
-    pub(crate) fn bytes(&self) -> usize {
-        self.entries * 11 + self.leaves.len() * 128
+    /// The approximate size, and the share of at most `used_max` entries in it.
+    pub(crate) fn bytes(&self, used_max: usize) -> (usize, usize) {
+        let bytes = self.entries * 11 + self.leaves.len() * 128;
+        let unused = self.entries.saturating_sub(used_max) as u128;
+        (bytes, bytes - (bytes as u128 * unused / self.entries.max(1) as u128) as usize)
     }
 
     pub(crate) fn get(&self, versioned: &Versioned, key: &[u8]) -> Option<Entry> {

@@ -75,13 +75,12 @@ pub(crate) struct Sweep {
     pub(crate) held: Held,
 }
 
-/// The compacted versions that only a snapshot of this member still needs.
+/// The compacted versions that only a snapshot of this member still needs, or needed until recently.
 #[derive(Debug, Default)]
 pub(crate) struct Held {
-    /// The revision that the snapshot has pinned.
-    pub(crate) horizon: i64,
     /// The first record that has not been counted.
     pub(crate) cursor: arena::Cursor,
+    pub(crate) records: usize,
     pub(crate) bytes: usize,
 }
 
@@ -122,6 +121,11 @@ impl StoreState {
     /// The size of the records, except the compacted ones that only a snapshot needs.
     pub(crate) fn used_record_bytes(&self) -> usize {
         self.versioned.arena.bytes().1.saturating_sub(self.sweep.held.bytes)
+    }
+
+    /// The number of these records.
+    pub(crate) fn used_records(&self) -> usize {
+        self.versioned.arena.live_records().saturating_sub(self.sweep.held.records)
     }
 
     /// Removes all keys with their history, and all leases.

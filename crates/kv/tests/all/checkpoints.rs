@@ -404,11 +404,14 @@ fn the_size_of_a_copy_excludes_the_history_that_a_follower_or_a_backup_keeps() {
     };
     let alone = overwrite(&mut store);
 
-    let _readers = (store.freeze_copy(), store.reader().history());
-    for round in 1..4 {
+    let readers = (store.freeze_copy(), store.reader().history());
+    for _ in 0..3 {
         assert!(overwrite(&mut store).abs_diff(alone) < alone / 20);
-        let held = store.reader().size().held_bytes;
-        assert!(held.abs_diff(round * alone) < alone / 10, "round {round}: {held}");
+    }
+
+    drop(readers);
+    while store.reader().sweep() {
+        assert!(freeze(&mut store).copy_bytes.abs_diff(alone) < alone / 20, "during the removal");
     }
 }
 

@@ -185,13 +185,73 @@ fn compacted_versions_are_not_in_use_because_of_a_snapshot() {
                 do_compact(store, revision).unwrap();
             }
 
-            // The lists of versions still count.
+            // The lists of versions are only estimated.
             let [saving, other] = [in_use(&stores[0]), in_use(&stores[1])];
             assert!(
                 saving.abs_diff(other) < other / 8,
                 "seed {seed}, round {round}: {saving}, {other}"
             );
         }
+    }
+}
+
+/// The index and the lists of versions are most of such a store.
+#[test]
+fn a_snapshot_adds_nothing_to_the_use_of_small_keys_also_while_its_history_is_removed() {
+    for has_new_keys in [false, true] {
+        let mut stores = [(); 2].map(|()| Store::with_segment_bytes(8192));
+        let readers = stores.each_ref().map(Store::reader);
+        let assert_same_use = || {
+            let [saving, other] = readers.each_ref().map(|reader| reader.size().in_use_bytes);
+            assert!(saving.abs_diff(other) < other / 8, "{has_new_keys}: {saving}, {other}");
+        };
+
+        let backup = readers[0].history();
+        for round in 0..5 {
+            for store in &mut stores {
+                let prefix = if has_new_keys { round } else { 0 };
+                if has_new_keys {
+                    do_delete(store, "0", "9");
+                }
+                let put = |_, key| do_put(store, &format!("{prefix}/{key}"), "v");
+                let revision = (0..2000).fold(0, put);
+                do_compact(store, revision).unwrap();
+                while store.reader().sweep() {}
+            }
+            assert_same_use();
+        }
+
+        drop(backup);
+        while readers[0].sweep() {
+            assert_same_use();
+        }
+        assert_same_use();
+    }
+}
+
+#[test]
+fn a_backup_is_not_blamed_for_the_history_that_an_older_one_keeps() {
+    let mut store = Store::with_segment_bytes(8192);
+    let reader = store.reader();
+    let mut overwrite = |times, compacts| {
+        let revision = (0..times).fold(0, |_, _| do_put(&mut store, "key", &"v".repeat(1000)));
+        if compacts {
+            do_compact(&mut store, revision).unwrap();
+        }
+        while reader.sweep() {}
+    };
+    let old = reader.history();
+    overwrite(100, false);
+    assert!(!reader.holds_more_than(old.compact_revision(), 0));
+
+    overwrite(1, true);
+    let young = reader.history();
+    assert!(!reader.holds_more_than(young.compact_revision(), 0));
+
+    overwrite(30, true);
+    for (backup, bytes) in [(old, 130_000), (young, 30_000)] {
+        assert!(reader.holds_more_than(backup.compact_revision(), bytes - 10_000));
+        assert!(!reader.holds_more_than(backup.compact_revision(), bytes + 10_000));
     }
 }
 

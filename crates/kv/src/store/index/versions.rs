@@ -287,9 +287,9 @@ impl Versioned {
         entry.with(Versions::Many(to), entry.is_deleted())
     }
 
-    /// The approximate size of the histories, and of those in use.
-    pub(crate) fn histories_bytes(&self) -> (usize, usize) {
-        let used = self.histories.len() - self.free.len();
+    /// The approximate size of the histories, and of at most `used_max` of those in use.
+    pub(crate) fn histories_bytes(&self, used_max: usize) -> (usize, usize) {
+        let used = used_max.min(self.histories.len() - self.free.len());
         let size = size_of::<VecDeque<Location>>() + 4 * size_of::<Location>();
         (self.histories.len() * size, used * size)
     }

@@ -36,7 +36,7 @@ const RECLAIM_WRITES_MAX: u64 = 25;
 const CHECKPOINT_WAIT_MAX: Duration = Duration::from_secs(3);
 const CHECKPOINT_POLL: Duration = Duration::from_millis(50);
 
-/// How much of the writes since its beginning a slow range may keep from being compacted, or a snapshot on a tight disk.
+/// How much of the writes since its beginning a slow range may keep from being compacted.
 const PINNED_BYTES_MAX: usize = 256 << 20;
 
 /// How many answers of `HashKV` are kept.

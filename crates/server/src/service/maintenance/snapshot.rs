@@ -2,9 +2,9 @@
 //!
 //! It contains the state of one moment, while more writes are applied. The memory does not depend on the
 //! size of the store, and a slow client only keeps compacted versions from being removed. These do not count
-//! against the quota, and the call ends before writes need their disk space.
+//! against the quota, but the call ends if they exceed it, or the disk space that is left.
 
-use super::{Maintenance, PINNED_BYTES_MAX};
+use super::Maintenance;
 use crate::backend::Backend;
 use crate::grpc::encode;
 use crate::service::budget::{Budget, Kind};
@@ -47,11 +47,10 @@ impl<B: Backend> Maintenance<B> {
         self.member.wait_until_complete(call).await?;
         let compacted = store.compact_revision();
         let holds_too_much = async {
-            while store.compact_revision() == compacted
-                || store.size().held_bytes <= self.held_bytes_max(store)
-            {
+            while !store.holds_more_than(compacted, self.held_bytes_max(store)) {
                 sleep(CHECK_INTERVAL).await;
             }
+            log::warn!("{}", NEEDS_SPACE.message.trim_start_matches("driftless: "));
         };
         tokio::select! {
             sent = self.send_snapshot(store, responses, budget) => sent,
@@ -59,14 +58,13 @@ impl<B: Backend> Maintenance<B> {
         }
     }
 
-    /// The size of the compacted versions that snapshots may keep. Their keys are in memory, so a large disk is no limit.
-    fn held_bytes_max(&self, store: &Reader) -> u64 {
-        let quota = u64::try_from(self.member.quota()).unwrap_or(u64::MAX);
-        match () {
-            () if self.member.backend().status().low_space => 0,
-            () if store.is_disk_tight() => quota.min(PINNED_BYTES_MAX as u64),
-            () => quota,
+    /// The size of the compacted versions that a snapshot may keep. Their keys are in memory, so the disk is not the only limit.
+    fn held_bytes_max(&self, store: &Reader) -> usize {
+        if self.member.refuses_writes().is_some() {
+            return 0;
         }
+        let limits = [u64::try_from(self.member.quota()).ok(), store.free_disk_bytes()];
+        limits.into_iter().flatten().min().map_or(usize::MAX, |bytes| bytes as usize)
     }
 
     async fn send_snapshot(
