@@ -12,7 +12,7 @@ const NAMES: [&str; 3] = ["n1", "n2", "n3"];
 /// A busy machine causes no election with this timeout.
 const PATIENT: [&str; 1] = ["--election-timeout=5000"];
 /// These warnings are true on a busy machine.
-const OF_THE_MACHINE: [&str; 3] = ["did not run for", "slow ", "the disk"];
+const OF_THE_MACHINE: [&str; 4] = ["did not run for", "slow ", "took too long", "the disk"];
 
 #[track_caller]
 pub(crate) fn has_not_warned(process: &mut Process) {
