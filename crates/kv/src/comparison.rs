@@ -1,9 +1,9 @@
 //! The bytes by which members compare their stores.
 //!
 //! They are a [snapshot](crate::snapshot) in which each value is replaced by the hash that was stored with it. That reads
-//! no value, so the time for which the history is pinned does not depend on their size.
+//! no value, so the time for which the state is frozen does not depend on their size.
 //!
-//! Afterwards, the values are verified against these hashes, one segment at a time and without a pin. That adds no bytes.
+//! Afterwards, the values are verified against these hashes, one segment of the current state at a time. That adds no bytes.
 //! A value that has changed is lost, like one in a damaged page: the member knows without its peers that it is wrong.
 
 use crate::shared::Shared;
@@ -23,7 +23,7 @@ pub(crate) struct ComparedState {
 
 impl ComparedState {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        let frozen = Some(FrozenState::with_hashes(Arc::clone(&shared)));
+        let frozen = Some(FrozenState::with_hashes(&shared));
         Self { shared, frozen, unverified: 0..0 }
     }
 

@@ -4,7 +4,7 @@
 //! Eviction has no effect on replies, snapshots or hashes.
 
 use crate::store::StoreState;
-use crate::store::arena::{Moved, Transfer, page_bytes};
+use crate::store::arena::{Kept, Moved, Transfer, page_bytes};
 use crate::value_file::ValueFile;
 use crate::value_storage::ValueStorage;
 use std::sync::Arc;
@@ -18,9 +18,11 @@ pub(crate) struct Eviction {
     pub(crate) has_state: AtomicBool,
     /// Whether checkpoints have replaced the snapshots.
     pub(crate) has_checkpoints: AtomicBool,
-    /// The size of the readable records when this process last froze a checkpoint, for which the member keeps disk space
-    /// free. `u64::MAX` if that is unknown.
+    /// The disk space that the member keeps free for a copy of the store, since this process last froze a checkpoint.
+    /// `u64::MAX` if that is unknown.
     pub(crate) copy_bytes: AtomicU64,
+    /// The result of [`Self::bytes_to_lend`] at that time.
+    pub(crate) lent_bytes: AtomicU64,
     /// Whether the state was frozen or loaded as a checkpoint. Otherwise the member may still have a whole snapshot.
     pub(crate) is_in_checkpoint: AtomicBool,
 }
@@ -37,6 +39,7 @@ impl Eviction {
             has_state: AtomicBool::new(false),
             has_checkpoints: AtomicBool::new(false),
             copy_bytes: AtomicU64::new(u64::MAX),
+            lent_bytes: AtomicU64::new(0),
             is_in_checkpoint: AtomicBool::new(false),
         }
     }
@@ -46,6 +49,14 @@ impl Eviction {
         if !self.has_state.swap(true, Relaxed) {
             self.file.storage.clear_suspicion();
         }
+    }
+
+    /// How much less disk space the member must keep free. A frozen state is a copy of the store, so its pages may take
+    /// the space for one. They still do after its end, until the file has reused or returned them.
+    pub(crate) fn bytes_to_lend(&self, state: &StoreState, kept: Kept) -> u64 {
+        let file_bytes = self.file.used_bytes() + self.file.spare_bytes();
+        let unneeded = file_bytes.saturating_sub(state.versioned.arena.stored_bytes() as u64);
+        kept.pages.max(unneeded.min(self.lent_bytes.load(Relaxed)))
     }
 
     /// Notifies the application if values must move.

@@ -1,102 +1,39 @@
 //! [`History`]: reads all versions of all keys in the order of their revisions, for backups.
-//!
-//! The log contains the versions from the compacted revision on in this order. The older ones that are
-//! still readable are stored in any order, and must be sorted. For a limited memory use, this takes
-//! several scans of the index: each one finds the next million of them.
 
 use crate::auth::AuthTable;
 use crate::command::MemberAttributes;
-use crate::key_value::RangeEnd;
+use crate::frozen_versions::{Content, FrozenVersions, Order};
 use crate::lease::LeaseState;
 use crate::reader::Reader;
-use crate::shared::{Pin, Shared};
-use crate::store::StoreState;
-use crate::store::arena::{Cursor, Location};
+use crate::shared::StateReplaced;
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
 use crate::version::{Version, visit_record};
 use std::fmt;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The limits of a step, during which no command is applied.
-const STEP_KEYS: usize = 512;
+/// The size of the versions in one read.
 const STEP_BYTES: usize = 128 << 10;
-/// The number of older versions that a scan finds. Each takes 24 bytes, and a scan needs up to twice as
-/// many.
-const SCAN_VERSIONS: usize = 1 << 20;
-
-/// The state was replaced by a restored snapshot. Begin again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this member has received a new state meanwhile: try again")]
-pub struct StateReplaced;
 
 /// The content of a store at one moment, while more commands are applied. Its versions are kept until
-/// this is dropped. The quota does not limit them, so the caller must ask [`Reader::holds_more_than`].
+/// this is dropped. The quota does not limit them, so the caller must watch [`Reader::kept_bytes`].
 pub struct History {
-    shared: Arc<Shared>,
-    pin: Pin,
+    versions: FrozenVersions,
     revision: i64,
     compact_revision: i64,
     leases: Vec<LeaseState>,
     lease_clock_ms: u64,
     members: Vec<MemberAttributes>,
     auth: Arc<AuthTable>,
-    scan: Scan,
-    next: Next,
     /// The records of the current step.
     step: ValueBuffer,
-}
-
-/// The next step.
-enum Next {
-    /// Scan the index from this key on.
-    Scan(Vec<u8>),
-    /// Return the versions that the scan has found, from this one on.
-    Scanned(usize),
-    SeekLog,
-    Log(Cursor),
-    End,
-}
-
-/// Revision, position within the revision, and location of a version.
-type Found = (i64, i64, Location);
-
-fn order(found: &Found) -> (i64, i64) {
-    (found.0, found.1)
-}
-
-/// A scan for the next versions from before the compacted revision.
-#[derive(Default)]
-struct Scan {
-    /// The last version of the scans before.
-    after: (i64, i64),
-    found: Vec<Found>,
-    /// Set if there are too many versions: those after this one are left for the next scan.
-    until: Option<(i64, i64)>,
-}
-
-impl Scan {
-    fn add(&mut self, version: Found, versions_max: usize) {
-        let at = order(&version);
-        if at <= self.after || self.until.is_some_and(|until| at > until) {
-            return;
-        }
-        self.found.push(version);
-        if self.found.len() == 2 * versions_max {
-            let (_, last, _) = self.found.select_nth_unstable_by_key(versions_max - 1, order);
-            self.until = Some(order(last));
-            self.found.truncate(versions_max);
-        }
-    }
 }
 
 impl Reader {
     /// Reads the whole content, as of now.
     pub fn history(&self) -> History {
-        let shared = Arc::clone(self.shared());
-        let state = shared.state.read();
-        let pin = shared.pin_locations(&state, state.compact_revision);
+        let state = self.shared().state.read();
+        let versions = FrozenVersions::new(self.shared(), &state, Order::Revision);
         let (revision, compact_revision) = (state.revision, state.compact_revision);
         let members = state.members.values().cloned().collect();
         let leases = state.leases.records.clone();
@@ -105,18 +42,14 @@ impl Reader {
         let lease_clock_ms = leases.clock_ms;
         let mut leases = leases.states();
         leases.sort_unstable_by_key(|lease| lease.grant.id.cast_unsigned());
-        let (scan, next) = (Scan::default(), Next::Scan(Vec::new()));
         History {
-            shared,
-            pin,
+            versions,
             revision,
             compact_revision,
             leases,
             lease_clock_ms,
             members,
             auth,
-            scan,
-            next,
             step: ValueBuffer::default(),
         }
     }
@@ -150,20 +83,16 @@ impl History {
 
     /// Starts again with the first version.
     pub fn restart(&mut self) {
-        let is_scanned = !matches!(self.next, Next::Scan(_));
-        if is_scanned && self.scan.after == (0, 0) && self.scan.until.is_none() {
-            // One scan has found all versions, and their locations are still valid.
-            self.next = Next::Scanned(0);
-        } else {
-            self.next = Next::Scan(Vec::new());
-            self.scan = Scan::default();
-        }
+        self.versions.restart();
     }
 
     /// Calls `visit` with the next versions, in order. Returns false after the last one. Commands are applied while it
     /// waits for the value file.
     pub fn read(&mut self, visit: &mut dyn FnMut(Version<'_>)) -> Result<bool, StateReplaced> {
-        self.read_with(visit, SCAN_VERSIONS)
+        let has_more = self.collect()?;
+        self.versions.load(&mut self.step)?;
+        Record::all_in(self.step.bytes_mut()).for_each(|record| visit_record(record, visit));
+        Ok(has_more)
     }
 
     /// Like [`Self::read`], but only the length of each value is correct. It does not read the value file.
@@ -171,104 +100,16 @@ impl History {
         &mut self,
         visit: &mut dyn FnMut(Version<'_>),
     ) -> Result<bool, StateReplaced> {
-        let has_more = self.collect(SCAN_VERSIONS)?;
+        let has_more = self.collect()?;
         Record::all_in(self.step.bytes_mut()).for_each(|record| visit_record(record, visit));
         Ok(has_more)
     }
 
-    fn read_with(
-        &mut self,
-        visit: &mut dyn FnMut(Version<'_>),
-        scan_versions: usize,
-    ) -> Result<bool, StateReplaced> {
-        let has_more = self.collect(scan_versions)?;
-        Record::all_in(self.step.load()).for_each(|record| visit_record(record, visit));
-        Ok(has_more)
-    }
-
-    /// Takes the next step under the lock. Returns whether another one follows.
-    fn collect(&mut self, scan_versions: usize) -> Result<bool, StateReplaced> {
+    /// Takes the next step. Returns whether another one follows.
+    fn collect(&mut self) -> Result<bool, StateReplaced> {
         self.step.clear();
-        let shared = Arc::clone(&self.shared);
-        let state = shared.state.read();
-        if self.pin.is_outdated() {
-            return Err(StateReplaced);
-        }
-        self.next = match std::mem::replace(&mut self.next, Next::End) {
-            // The first write has revision 2.
-            Next::Scan(_) if self.compact_revision <= 2 => Next::SeekLog,
-            Next::Scan(from) => self.scan(&state, &from, scan_versions),
-            Next::Scanned(from) => self.scanned(&state, from),
-            Next::SeekLog => Next::Log(state.versioned.arena.seek(self.compact_revision)),
-            Next::Log(cursor) => self.log(&state, cursor),
-            Next::End => Next::End,
-        };
-        Ok(!matches!(self.next, Next::End))
-    }
-
-    fn scan(&mut self, state: &StoreState, from: &[u8], scan_versions: usize) -> Next {
-        let mut budget = STEP_KEYS;
-        let mut stopped_at = None;
-        state.index.visit(&state.versioned, from, RangeEnd::Open, |entries| {
-            for entry in entries {
-                if budget == 0 {
-                    stopped_at = Some(*entry);
-                    return ControlFlow::Break(());
-                }
-                budget -= 1;
-                let retained =
-                    state.versioned.retained(*entry, self.compact_revision, self.revision);
-                if retained.is_empty() {
-                    continue;
-                }
-                let location = state.versioned.get(*entry, retained.start);
-                let record = state.versioned.arena.record(location);
-                if record.main < self.compact_revision {
-                    self.scan.add((record.main, record.sub, location), scan_versions);
-                }
-            }
-            ControlFlow::Continue(())
-        });
-        if let Some(entry) = stopped_at {
-            return Next::Scan(state.versioned.key(entry).to_vec());
-        }
-        self.scan.found.sort_unstable_by_key(order);
-        Next::Scanned(0)
-    }
-
-    fn scanned(&mut self, state: &StoreState, from: usize) -> Next {
-        let mut bytes = 0;
-        for (n, (.., location)) in self.scan.found.iter().enumerate().skip(from) {
-            if bytes >= STEP_BYTES || n - from == STEP_KEYS {
-                return Next::Scanned(n);
-            }
-            let record = state.versioned.arena.record(*location);
-            bytes += record.payload_bytes();
-            record.encode(&mut self.step);
-        }
-        match (self.scan.until, self.scan.found.last()) {
-            (Some(_), Some(last)) => {
-                self.scan = Scan { after: order(last), ..Scan::default() };
-                Next::Scan(Vec::new())
-            }
-            _ => Next::SeekLog,
-        }
-    }
-
-    fn log(&mut self, state: &StoreState, mut cursor: Cursor) -> Next {
-        let (mut bytes, mut records) = (0, 0);
-        while let Some((_, record, next)) = state.versioned.arena.log_record(cursor)
-            && record.main <= self.revision
-        {
-            if bytes >= STEP_BYTES || records == STEP_KEYS {
-                return Next::Log(cursor);
-            }
-            bytes += record.payload_bytes();
-            records += 1;
-            record.encode(&mut self.step);
-            cursor = next;
-        }
-        Next::End
+        let (_, remaining) = self.versions.remaining()?;
+        Ok(self.versions.encode(remaining, Content::Value, STEP_BYTES, &mut self.step)? < remaining)
     }
 }
 
@@ -299,8 +140,8 @@ mod tests {
     fn example() -> Store {
         let mut store = Store::with_segment_bytes(4096);
         for round in 0..8 {
-            let key = |n: u32| (n * 7 + round) % 300;
-            apply(&mut store, &(0..300).map(|n| put(key(n), 20)).collect::<Vec<_>>());
+            let key = |n: u32| (n * 7 + round) % 900;
+            apply(&mut store, &(0..900).map(|n| put(key(n), 20)).collect::<Vec<_>>());
             let deletion = DeleteRangeRequest {
                 key: "k05".into(),
                 range_end: "k07".into(),
@@ -320,14 +161,10 @@ mod tests {
         (revision, sub_revision, key.to_vec(), value.map(<[u8]>::to_vec))
     }
 
-    fn read_all(
-        history: &mut History,
-        scan_versions: usize,
-        mut between: impl FnMut(),
-    ) -> Vec<Owned> {
+    fn read_all(history: &mut History, mut between: impl FnMut()) -> Vec<Owned> {
         let mut versions = Vec::new();
         let mut visit = |version: Version<'_>| versions.push(owned(version));
-        while history.read_with(&mut visit, scan_versions).unwrap() {
+        while history.read(&mut visit).unwrap() {
             between();
         }
         versions
@@ -336,22 +173,20 @@ mod tests {
     #[test]
     fn versions_are_sorted_and_stay_the_same_while_commands_are_applied() {
         let mut store = example();
-        let expected = read_all(&mut store.reader().history(), SCAN_VERSIONS, || {});
-        assert!(expected.is_sorted() && expected.len() > 400, "{}", expected.len());
-        for scan_versions in [1, 7, 100, 149, 150, 151, SCAN_VERSIONS] {
-            let mut history = store.reader().history();
-            let before = read_all(&mut history, SCAN_VERSIONS, || {});
-            let mut n = 0;
-            for _ in 0..2 {
-                history.restart();
-                let versions = read_all(&mut history, scan_versions, || {
-                    n += 1;
-                    let compaction =
-                        CompactionRequest { revision: store.reader().revision(), physical: false };
-                    apply(&mut store, &[put(n % 300, 30), Command::Compact(compaction)]);
-                });
-                assert_eq!(versions, before, "{scan_versions}");
-            }
+        let expected = read_all(&mut store.reader().history(), || {});
+        assert!(expected.is_sorted() && expected.len() > 1000, "{}", expected.len());
+
+        let mut history = store.reader().history();
+        let mut overwrite = || {
+            apply(&mut store, &(0..900).map(|n| put(n, 30)).collect::<Vec<_>>());
+            let revision = store.reader().revision();
+            apply(&mut store, &[Command::Compact(CompactionRequest { revision, physical: false })]);
+            while store.reader().sweep() {}
+        };
+        overwrite();
+        for _ in 0..2 {
+            assert_eq!(read_all(&mut history, &mut overwrite), expected);
+            history.restart();
         }
     }
 

@@ -41,6 +41,7 @@
 //! | `permissions.rs` | the check of every command and every read of keys |
 //! | `value_file/`, `eviction.rs` | the file with the values, and which of them stay in memory |
 //! | `snapshot.rs`, `checkpoint.rs` | the state with its values, and with references to that file |
+//! | `frozen_versions.rs` | the versions of one moment, for snapshots and backups |
 //! | `conversion.rs` | a received snapshot becomes a checkpoint |
 //! | `store/index/counts.rs` | the number of keys in a range, at any revision |
 //! | `lease/lessor.rs` | the lessor, which decides for a leader when leases end |
@@ -62,6 +63,7 @@ mod conversion;
 mod cost;
 mod encoding;
 mod eviction;
+mod frozen_versions;
 mod history;
 mod key_value;
 pub mod lease;
@@ -109,11 +111,12 @@ pub use watch::{Compacted, Events, Follower, RevisionEvents, RevisionParts};
 pub use {
     alarm::{Alarm, AlarmKind},
     builder::{BuildError, StoreBuilder, ValueSource},
-    history::{History, StateReplaced},
+    history::History,
     operations::Operations,
     point::{KeyValueRef, PointResponse},
     range_parts::{RangePart, RangeParts},
     reader::ValueFileSize,
+    shared::StateReplaced,
     unloaded::Unloaded,
     value_storage::{StoredValues, ValueStorage},
     version::Version,

@@ -128,7 +128,7 @@ impl Store {
 
     fn freeze_for(&self, file: &Arc<ValueFile>) -> Checkpoint {
         let hold = Hold::new(file, Vec::new());
-        let content = Box::new(FrozenState::new(Arc::clone(&self.shared), Some(Arc::clone(&hold))));
+        let content = Box::new(FrozenState::new(&self.shared, Some(Arc::clone(&hold))));
         let copy_bytes = self.shared.state.read().used_record_bytes() as u64;
         Checkpoint { content, copy_bytes, release: hold.into_release() }
     }
@@ -306,7 +306,7 @@ impl StateMachine for Store {
     }
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        Box::new(FrozenState::new(Arc::clone(&self.shared), None))
+        Box::new(FrozenState::new(&self.shared, None))
     }
 
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
@@ -341,14 +341,20 @@ impl CheckpointFiles for Store {
     }
 
     fn freeze(&mut self) -> Checkpoint {
-        let checkpoint = self.freeze_for(&self.eviction().file);
-        self.eviction().copy_bytes.store(checkpoint.copy_bytes, Ordering::Relaxed);
-        self.eviction().is_in_checkpoint.store(true, Ordering::Relaxed);
+        let (eviction, state) = (self.eviction(), self.shared.state.read());
+        let lent_bytes = eviction.bytes_to_lend(&state, self.shared.kept(&state));
+        drop(state);
+
+        let mut checkpoint = self.freeze_for(&eviction.file);
+        checkpoint.copy_bytes = checkpoint.copy_bytes.saturating_sub(lent_bytes);
+        eviction.copy_bytes.store(checkpoint.copy_bytes, Ordering::Relaxed);
+        eviction.lent_bytes.store(lent_bytes, Ordering::Relaxed);
+        eviction.is_in_checkpoint.store(true, Ordering::Relaxed);
         checkpoint
     }
 
     fn freeze_copy(&mut self) -> Box<dyn Forkable> {
-        Box::new(FrozenState::new(Arc::clone(&self.shared), None))
+        Box::new(FrozenState::new(&self.shared, None))
     }
 
     fn load(&mut self, file: &mut dyn std::io::Read) -> Result<Release, RestoreError> {

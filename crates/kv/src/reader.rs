@@ -337,13 +337,9 @@ impl Reader {
         }
     }
 
-    /// Whether a snapshot that began at `compact_revision` keeps more than about `bytes_max` from being removed. What
-    /// only an older snapshot keeps does not count.
-    pub fn holds_more_than(&self, compact_revision: i64, bytes_max: usize) -> bool {
-        let state = self.shared.state.read();
-        let arena = &state.versioned.arena;
-        state.sweep.held.bytes > bytes_max
-            && compact_revision < arena.revision_before(state.compact_revision, bytes_max)
+    /// The size of the compacted versions that only snapshots and backups keep. Each keeps at most the store at its start.
+    pub fn kept_bytes(&self) -> u64 {
+        self.shared.kept(&self.shared.state.read()).records
     }
 
     /// About how much a compaction of all history would free.

@@ -8,12 +8,12 @@ use crate::apply::Pinned;
 use crate::eviction::Eviction;
 use crate::lease::LeaseHook;
 use crate::store::StoreState;
-use crate::store::arena::{Moved, Transfer};
+use crate::store::arena::{FrozenArena, Kept, Moved, Transfer};
 use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 /// How long a writer that must not block waits for the lock: longer than a step of a read.
@@ -22,11 +22,22 @@ pub(crate) const LOCK_TIMEOUT: Duration = Duration::from_micros(500);
 /// Called with the new revision of the store after a change.
 pub(crate) type RevisionHook = Box<dyn Fn(i64) + Send + Sync>;
 
+/// The state was replaced by a restored snapshot. Begin again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this member has received a new state meanwhile: try again")]
+pub struct StateReplaced;
+
+impl From<StateReplaced> for io::Error {
+    fn from(_: StateReplaced) -> Self {
+        Self::other("the state was replaced by a restored snapshot meanwhile: take a new snapshot")
+    }
+}
+
 /// For whom a revision is pinned.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Holder {
     Client,
-    /// The member saves, sends or compares its state, or waits for a first watcher.
+    /// The member saves a checkpoint, lists its versions, or waits for a first watcher.
     Member,
 }
 
@@ -50,6 +61,7 @@ pub(crate) struct Shared {
     location_pins: AtomicUsize,
     /// Owns those of the pins that can be released before their readers have ended.
     pub(crate) range_pins: Mutex<RangePins>,
+    frozen_arenas: Mutex<Vec<Weak<FrozenArena>>>,
     pub(crate) hooks: RwLock<Vec<RevisionHook>>,
     lease_hooks: RwLock<Vec<LeaseHook>>,
 }
@@ -66,6 +78,7 @@ impl Shared {
             pins: Mutex::new(BTreeMap::new()),
             location_pins: AtomicUsize::new(0),
             range_pins: Mutex::default(),
+            frozen_arenas: Mutex::default(),
             hooks: RwLock::new(Vec::new()),
             lease_hooks: RwLock::new(Vec::new()),
         }
@@ -136,6 +149,21 @@ impl Shared {
             // A long read holds the lock, and a waiting writer would block all other reads.
             std::thread::park_timeout(10 * LOCK_TIMEOUT);
         }
+    }
+
+    /// Freezes the arena. It counts in [`Self::kept`] until it is dropped.
+    pub(crate) fn freeze_arena(&self, state: &StoreState) -> Arc<FrozenArena> {
+        let frozen = Arc::new(state.versioned.arena.freeze());
+        let mut all = self.frozen_arenas.lock();
+        all.retain(|it| it.strong_count() > 0);
+        all.push(Arc::downgrade(&frozen));
+        frozen
+    }
+
+    /// What only frozen arenas keep.
+    pub(crate) fn kept(&self, state: &StoreState) -> Kept {
+        let frozen: Vec<_> = self.frozen_arenas.lock().iter().filter_map(Weak::upgrade).collect();
+        state.versioned.arena.kept_by(&frozen)
     }
 
     /// The versions that are being read. To be called under a lock.
@@ -214,13 +242,8 @@ impl Pin {
     }
 
     /// Fails if the pin of a frozen state is outdated.
-    pub(crate) fn check(&self) -> io::Result<()> {
-        if self.is_outdated() {
-            return Err(io::Error::other(
-                "the state was replaced by a restored snapshot meanwhile: take a new snapshot",
-            ));
-        }
-        Ok(())
+    pub(crate) fn check(&self) -> Result<(), StateReplaced> {
+        if self.is_outdated() { Err(StateReplaced) } else { Ok(()) }
     }
 }
 

@@ -35,25 +35,21 @@
 //! every member. Members [compare](crate::comparison) these bytes, so any change of them needs a new
 //! version of the state machine.
 //!
-//! Freezing a state pins its compacted revision. The history is then kept, and is read in
-//! steps under the read lock while more commands are applied.
+//! The [versions](crate::frozen_versions) are read in steps while more commands are applied.
 
 use crate::alarm::Alarm;
 use crate::auth::AuthTable;
 use crate::checkpoint::{FrozenSegments, Hold};
 use crate::command::MemberAttributes;
 use crate::encoding::{Encoder, put_varint, zigzag};
-use crate::key_value::RangeEnd;
+use crate::frozen_versions::{Content, FrozenVersions, Order};
 use crate::lease::table::LeaseRecords;
-use crate::shared::{Pin, Shared};
+use crate::shared::Shared;
 use crate::standby::StandbyState;
-use crate::store::arena::{Arena, Cursor, Location};
-use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
 use driftless_machine::{Forkable, Snapshot};
 use std::collections::BTreeSet;
 use std::io;
-use std::ops::ControlFlow;
 use std::sync::Arc;
 
 pub(crate) const MAGIC: [u8; 8] = *b"DRIFTLKV";
@@ -67,8 +63,6 @@ pub(crate) const VERSION_WITHOUT_LEASES: u32 = 1;
 /// A block is complete at this size. Only a single large record can make one larger.
 pub(crate) const BLOCK_BYTES: usize = 64 << 10;
 pub(crate) const BLOCK_HEAD_BYTES: usize = 13;
-/// Number of keys in a step.
-const STEP_KEYS: usize = 512;
 
 pub(crate) const META: u8 = 1;
 pub(crate) const SETTLED: u8 = 2;
@@ -89,8 +83,6 @@ pub(crate) fn position(kind: u8) -> Option<usize> {
 /// A frozen state.
 #[derive(Clone)]
 pub(crate) struct FrozenState {
-    shared: Arc<Shared>,
-    pin: Pin,
     revision: i64,
     compact_revision: i64,
     members: Vec<MemberAttributes>,
@@ -99,10 +91,9 @@ pub(crate) struct FrozenState {
     auth: Arc<AuthTable>,
     standby: Option<StandbyState>,
     alarms: BTreeSet<Alarm>,
-    /// Set for a checkpoint, until its other blocks are written.
-    segments: Option<FrozenSegments>,
-    /// Whether each value is replaced by its hash.
-    has_hashes: bool,
+    /// The blocks after those of the tables, until they are next.
+    records_part: Next,
+    content: Content,
     next: Next,
     /// The records of the current block.
     block: ValueBuffer,
@@ -120,9 +111,7 @@ enum Next {
     /// From this shard on.
     Leases(usize),
     Auth,
-    Settled(Vec<u8>),
-    SeekLog,
-    Log(Cursor),
+    Versions(FrozenVersions),
     Segments(FrozenSegments),
     End,
     Nothing,
@@ -130,10 +119,12 @@ enum Next {
 
 impl FrozenState {
     /// With `hold`, it is a checkpoint, which adds its extents there.
-    pub(crate) fn new(shared: Arc<Shared>, hold: Option<Arc<Hold>>) -> Self {
+    pub(crate) fn new(shared: &Arc<Shared>, hold: Option<Arc<Hold>>) -> Self {
         let state = shared.state.read();
-        let segments = hold.map(|hold| FrozenSegments::new(&shared, &state, hold));
-        let pin = shared.pin_for_member(&state, state.compact_revision);
+        let records_part = match hold {
+            Some(hold) => Next::Segments(FrozenSegments::new(shared, &state, hold)),
+            None => Next::Versions(FrozenVersions::new(shared, &state, Order::Key)),
+        };
         let (revision, compact_revision) = (state.revision, state.compact_revision);
         let members = state.members.values().cloned().collect();
         let learners = state.learners.clone();
@@ -143,8 +134,6 @@ impl FrozenState {
         let alarms = state.alarms.clone();
         drop(state);
         Self {
-            shared,
-            pin,
             revision,
             compact_revision,
             members,
@@ -153,8 +142,8 @@ impl FrozenState {
             auth,
             standby,
             alarms,
-            segments,
-            has_hashes: false,
+            records_part,
+            content: Content::Value,
             next: Next::Meta,
             block: ValueBuffer::default(),
             blocks: 0,
@@ -165,8 +154,8 @@ impl FrozenState {
     }
 
     /// The state for a comparison, which reads no values.
-    pub(crate) fn with_hashes(shared: Arc<Shared>) -> Self {
-        Self { has_hashes: true, ..Self::new(shared, None) }
+    pub(crate) fn with_hashes(shared: &Arc<Shared>) -> Self {
+        Self { content: Content::Hash, ..Self::new(shared, None) }
     }
 
     /// The lowest version that has all of the content.
@@ -184,6 +173,11 @@ impl FrozenState {
     fn step(&mut self) -> io::Result<()> {
         self.next = match std::mem::replace(&mut self.next, Next::Nothing) {
             Next::Meta => {
+                // This ends the pin, which must not wait until a slow reader has the tables.
+                if let Next::Versions(versions) = &self.records_part {
+                    versions.remaining()?;
+                }
+
                 let version = self.version();
                 self.ready.extend_from_slice(&MAGIC);
                 self.ready.extend_from_slice(&version.to_le_bytes());
@@ -227,22 +221,10 @@ impl FrozenState {
                     self.block.bytes_mut().extend_from_slice(&standby.finish());
                     self.close_block(STANDBY);
                 }
-                match self.segments.take() {
-                    Some(segments) => Next::Segments(segments),
-                    // The first write has revision 2.
-                    None if self.compact_revision > 2 => Next::Settled(Vec::new()),
-                    None => Next::SeekLog,
-                }
+                std::mem::replace(&mut self.records_part, Next::Nothing)
             }
             Next::Segments(segments) => self.segment(segments)?,
-            Next::Settled(from) => self.settled(&from)?,
-            Next::SeekLog => {
-                let shared = Arc::clone(&self.shared);
-                let state = shared.state.read();
-                self.pin.check()?;
-                Next::Log(state.versioned.arena.seek(self.compact_revision))
-            }
-            Next::Log(cursor) => self.log(cursor)?,
+            Next::Versions(versions) => self.versions(versions)?,
             Next::End => {
                 put_varint(self.block.bytes_mut(), self.records);
                 self.close_block(END);
@@ -279,75 +261,22 @@ impl FrozenState {
         Next::Leases(shard)
     }
 
-    /// Adds versions from before the compacted revision.
-    fn settled(&mut self, from: &[u8]) -> io::Result<Next> {
-        let shared = Arc::clone(&self.shared);
-        let state = shared.state.read();
-        self.pin.check()?;
-        let mut budget = STEP_KEYS;
-        let mut stopped_at = None;
-        state.index.visit(&state.versioned, from, RangeEnd::Open, |entries| {
-            for entry in entries {
-                if budget == 0 || self.block.len() >= BLOCK_BYTES {
-                    stopped_at = Some(*entry);
-                    return ControlFlow::Break(());
-                }
-                budget -= 1;
-                let retained =
-                    state.versioned.retained(*entry, self.compact_revision, self.revision);
-                if retained.is_empty() {
-                    continue;
-                }
-                let location = state.versioned.get(*entry, retained.start);
-                let record = state.versioned.arena.record(location);
-                if record.main < self.compact_revision {
-                    self.push(&state.versioned.arena, location, &record);
-                }
-            }
-            ControlFlow::Continue(())
-        });
-        let next_key = stopped_at.map(|entry| state.versioned.key(entry).to_vec());
-        drop(state);
-        if next_key.is_none() || self.block.len() >= BLOCK_BYTES {
-            self.close_block(SETTLED);
+    /// Adds versions to a settled block or a log block.
+    fn versions(&mut self, mut versions: FrozenVersions) -> io::Result<Next> {
+        let (settled, all) = versions.remaining()?;
+        let (kind, of_kind) = if settled > 0 { (SETTLED, settled) } else { (LOG, all) };
+        let added = versions.encode(of_kind, self.content, BLOCK_BYTES, &mut self.block)?;
+        self.records += added as u64;
+
+        if added == of_kind || self.block.len() >= BLOCK_BYTES {
+            versions.load(&mut self.block)?;
+            self.close_block(kind);
         }
-        Ok(next_key.map_or(Next::SeekLog, Next::Settled))
+        Ok(if added < all { Next::Versions(versions) } else { Next::End })
     }
 
-    /// Adds records from the compacted revision on.
-    fn log(&mut self, mut cursor: Cursor) -> io::Result<Next> {
-        let shared = Arc::clone(&self.shared);
-        let state = shared.state.read();
-        self.pin.check()?;
-        let mut after = Next::End;
-        while let Some((location, record, next)) = state.versioned.arena.log_record(cursor)
-            && record.main <= self.revision
-        {
-            if self.block.len() >= BLOCK_BYTES {
-                after = Next::Log(cursor);
-                break;
-            }
-            self.push(&state.versioned.arena, location, &record);
-            cursor = next;
-        }
-        drop(state);
-        self.close_block(LOG);
-        Ok(after)
-    }
-
-    fn push(&mut self, arena: &Arena, location: Location, record: &Record<'_>) {
-        if self.has_hashes {
-            record.encode_head(self.block.bytes_mut());
-            self.block.bytes_mut().extend_from_slice(&arena.value_hash(location).to_le_bytes());
-        } else {
-            record.encode(&mut self.block);
-        }
-        self.records += 1;
-    }
-
-    /// To be called without the lock, because it reads the evicted values.
     fn close_block(&mut self, kind: u8) {
-        let block = self.block.load();
+        let block = self.block.bytes_mut();
         if block.is_empty() {
             return;
         }

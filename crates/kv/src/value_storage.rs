@@ -17,6 +17,9 @@ pub trait ValueStorage: Send + Sync {
     /// Fills `buffer`, or fails if that would have to wait for a disk.
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
 
+    /// Begins to read a range into the cache of the disk, if that is possible.
+    fn prefetch(&self, _range: Range<u64>) {}
+
     /// Writes all of `bytes`.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
 
@@ -63,6 +66,9 @@ pub trait StoredValues: Send + Sync {
 
     /// Reads a part of the bytes if that does not have to wait for a disk.
     fn read_if_cached(&self, range: Range<usize>) -> Option<Vec<u8>>;
+
+    /// Announces that a part of the bytes will be read soon.
+    fn prefetch(&self, _range: Range<usize>) {}
 
     /// Reads all `length` bytes. Obsolete values may have any content.
     fn read_all(&self, length: usize) -> Vec<u8> {

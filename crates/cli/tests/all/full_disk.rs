@@ -159,7 +159,7 @@ fn a_leader_with_a_full_disk_transfers_its_leadership() {
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
-fn a_download_that_hangs_ends_before_its_history_fills_the_disk() {
+fn downloads_that_hang_fail_no_write_and_end_only_if_there_are_several() {
     let mut cluster = Cluster::of(1);
     let Some(_disk) = SmallDisk::mount(&cluster, "n1", 600) else { return };
     cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
@@ -172,17 +172,34 @@ fn a_download_that_hangs_ends_before_its_history_fills_the_disk() {
     };
     overwrite_50_mb();
 
-    let mut download = TcpStream::connect(cluster.endpoint("n1")).expect("it listens");
-    let request = "POST /v3/maintenance/snapshot HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\
-                   Content-Length: 2\r\n\r\n{}";
-    download.write_all(request.as_bytes()).expect("it reads");
-    download.read_exact(&mut [0; 1000]).expect("the download begins");
-    (0..12).for_each(|_| overwrite_50_mb());
+    let begin_download = || {
+        let mut download = TcpStream::connect(cluster.endpoint("n1")).expect("it listens");
+        let request = "POST /v3/maintenance/snapshot HTTP/1.1\r\nHost: n1\r\nConnection: close\r\n\
+                       Content-Length: 2\r\n\r\n{}";
+        download.write_all(request.as_bytes()).expect("it reads");
+        download.read_exact(&mut [0; 1000]).expect("the download begins");
+        download
+    };
+    let succeeds = |mut download: TcpStream| {
+        let mut rest = String::new();
+        download.read_to_string(&mut rest).expect("the response ends");
+        let last_line = rest.lines().rfind(|line| line.starts_with('{')).expect("it has messages");
+        let has_failed = last_line.contains("no space for the revisions");
+        assert!(has_failed || rest.len() > 50_000_000, "{last_line:.200}");
+        !has_failed
+    };
 
-    let mut rest = String::new();
-    download.read_to_string(&mut rest).expect("the response ends");
-    let last_line = rest.lines().rfind(|line| line.starts_with('{')).expect("it has messages");
-    assert!(last_line.contains("no space for the revisions"), "{last_line:.200}");
+    let only = begin_download();
+    (0..12).for_each(|_| overwrite_50_mb());
+    assert!(succeeds(only));
+
+    let mut downloads = Vec::new();
+    for _ in 0..12 {
+        downloads.push(begin_download());
+        overwrite_50_mb();
+    }
+    assert!(succeeds(downloads.pop().expect("the youngest")));
+    assert!(!succeeds(downloads.swap_remove(0)));
 }
 
 #[test]

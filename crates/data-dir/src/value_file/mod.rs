@@ -139,6 +139,10 @@ impl ValueStorage for ValueFile {
         system::read_cached(self.open(false)?, buffer, offset)
     }
 
+    fn prefetch(&self, range: Range<u64>) {
+        self.file.get().inspect(|file| system::prefetch(file, &range));
+    }
+
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let written = self.open(true).and_then(|file| file.write_all_at(bytes, offset));
         match &written {

@@ -25,6 +25,11 @@ mod linux {
         }
     }
 
+    /// Lets the disk read a range into the cache.
+    pub(crate) fn prefetch(file: &File, range: &Range<u64>) {
+        let _ = fadvise(file, range.start, NonZero::new(range.end - range.start), Advice::WillNeed);
+    }
+
     /// Lets the disk write a range that was just written. Dirty pages stay in the cache.
     pub(crate) fn begin_write_back(file: &File, range: &Range<u64>) {
         let _ = fadvise(file, range.start, NonZero::new(range.end - range.start), Advice::DontNeed);
@@ -49,6 +54,9 @@ mod portable {
         file.read_exact_at(buffer, offset)
     }
 
+    /// The range is read when it is needed.
+    pub(crate) fn prefetch(_file: &File, _range: &Range<u64>) {}
+
     /// The next sync writes the range.
     pub(crate) fn begin_write_back(_file: &File, _range: &Range<u64>) {}
 
@@ -61,6 +69,7 @@ mod portable {
         file.write_all_at(b"oldnew", 0).unwrap();
         begin_write_back(&file, &(0..6));
         discard(&file, &(0..3));
+        prefetch(&file, &(3..6));
         let mut value = [0; 3];
         read_cached(&file, &mut value, 3).unwrap();
         assert_eq!(&value, b"new");

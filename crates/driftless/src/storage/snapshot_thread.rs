@@ -85,7 +85,7 @@ impl<M: Send + 'static> SnapshotThread<M> {
             {
                 let began = Instant::now();
                 if let SnapshotWork::Compare(job) = work {
-                    comparing = Some((job, Duration::ZERO));
+                    comparing = Some(Comparing { job, busy: Duration::ZERO, pause_ends: began });
                     continue;
                 }
                 comparing.take_if(|_| matches!(work, SnapshotWork::Load { .. }));
@@ -134,28 +134,39 @@ impl<M: Send + 'static> SnapshotThread<M> {
 /// each other would keep its state frozen for minutes.
 const TURN_MAX: Duration = Duration::from_millis(250);
 
+/// A comparison in progress.
+struct Comparing {
+    job: ComparisonJob,
+    /// The time of its steps so far.
+    busy: Duration,
+    /// A pause follows each step. Any number of short jobs fit into it, so a transfer does not wait before each chunk.
+    pause_ends: Instant,
+}
+
 /// Waits for the next job; `None` when the node stops. Meanwhile, and at least until `turn_ends`, works on `comparing`
-/// with pauses as long as the work, and adds up the time of the work.
+/// with pauses as long as the work.
 fn next_work<M>(
     waiting: &mpsc::Receiver<SnapshotWork<M>>,
-    comparing: &mut Option<(ComparisonJob, Duration)>,
+    comparing: &mut Option<Comparing>,
     turn_ends: Instant,
     files: &mut impl SnapshotFiles<M>,
     inbox: &Inbox,
 ) -> Option<SnapshotWork<M>> {
-    while let Some((job, busy)) = comparing {
+    while let Some(Comparing { job, busy, pause_ends }) = comparing {
         let began = Instant::now();
-        let done = files.compare(job);
-        let took = began.elapsed();
-        *busy += took;
-        if let Some(done) = done {
-            inbox.push(Message::Compared { done: Box::new(done), busy: *busy });
-            *comparing = None;
-            break;
+        if began >= *pause_ends {
+            let done = files.compare(job);
+            let took = began.elapsed();
+            (*busy, *pause_ends) = (*busy + took, Instant::now() + took.min(PAUSE_MAX));
+            if let Some(done) = done {
+                inbox.push(Message::Compared { done: Box::new(done), busy: *busy });
+                *comparing = None;
+                break;
+            }
         }
 
-        let pause = took.min(PAUSE_MAX);
-        if Instant::now() + pause < turn_ends {
+        let pause = pause_ends.saturating_duration_since(Instant::now());
+        if *pause_ends < turn_ends {
             std::thread::sleep(pause);
             continue;
         }

@@ -58,7 +58,7 @@ impl Reader {
         let needed = state.versioned.arena.stored_bytes() as u64;
         ValueFileSize {
             needed,
-            obsolete: file.used_bytes().saturating_sub(needed),
+            obsolete: file.used_bytes().saturating_sub(needed + self.shared().kept(&state).pages),
             spare: file.spare_bytes(),
         }
     }
@@ -66,7 +66,9 @@ impl Reader {
     /// The free space on the disk of the value file, besides that for a copy of the store. `None` if it has no known limit.
     pub fn free_disk_bytes(&self) -> Option<u64> {
         let available = self.shared().eviction.get()?.file.storage.available_bytes()?;
-        Some(available.saturating_sub(self.shared().state.read().used_record_bytes() as u64))
+        let state = self.shared().state.read();
+        let for_copy = state.used_record_bytes() as u64;
+        Some(available.saturating_sub(for_copy.saturating_sub(self.shared().kept(&state).pages)))
     }
 
     /// Whether a further checkpoint frees enough disk space to be worth its writes.
@@ -82,7 +84,9 @@ impl Reader {
             return true;
         }
         if is_disk_full {
-            let shrunk = eviction.copy_bytes.load(Relaxed).saturating_sub(live);
+            let lent = eviction.bytes_to_lend(&state, self.shared().kept(&state));
+            let shrunk =
+                eviction.copy_bytes.load(Relaxed).saturating_sub(live.saturating_sub(lent));
             return obsolete.max(shrunk) >= WORTH_BYTES_ON_FULL_DISK;
         }
         obsolete >= (needed / 8).max(4 * arena.checkpoint_bytes() as u64).max(WORTH_BYTES)

@@ -11,6 +11,7 @@
 //! memory. The values of a closed segment can be [evicted](crate::eviction). Their pages in the
 //! value file become free one by one, so a segment with large values is seldom evacuated.
 
+mod frozen;
 mod page_uses;
 mod saved;
 mod segment;
@@ -18,6 +19,7 @@ mod trailer;
 mod transfer;
 mod verification;
 
+pub(crate) use frozen::{FrozenArena, Kept};
 pub(crate) use page_uses::page_bytes;
 pub(crate) use saved::NewSegment;
 pub(crate) use transfer::{Moved, Transfer};
@@ -219,11 +221,6 @@ impl Arena {
         self.segment(location.segment()).trailer(from)
     }
 
-    /// The hash that the value at a location had when it was stored.
-    pub(crate) fn value_hash(&self, location: Location) -> u32 {
-        self.trailer(location).value_hash
-    }
-
     /// Stores a record. Records in the log must be in the order of their revisions.
     pub(crate) fn append(&mut self, kind: Kind, record: &Record<'_>) -> Location {
         let mut head = std::mem::take(&mut self.head);
@@ -237,7 +234,7 @@ impl Arena {
 
     /// Stores a copy of the record at `original` in a settled segment. It keeps its hash, also if its value has changed.
     pub(crate) fn append_copy(&mut self, record: &Record<'_>, original: Location) -> Location {
-        let value_hash = self.value_hash(original);
+        let value_hash = self.trailer(original).value_hash;
         let copy = self.append(Kind::Settled, record);
         let at = copy.offset() + self.record_and_head_bytes(copy).1;
         let segment = self.segment_mut(copy.segment());
@@ -460,6 +457,7 @@ impl Arena {
         self.sums.subtract(segment.sums());
         self.untrimmed.remove(&number);
         self.free.push(number);
+        segment.released_heads.get_or_init(|| segment.heads);
     }
 
     /// The position of the first record in the log at or after `revision`.

@@ -139,6 +139,11 @@ impl ValueBuffer {
         self.load_with(|stored, range| stored.read_if_cached(range))
     }
 
+    /// Lets the storage begin to read the evicted values.
+    pub(crate) fn prefetch(&self) {
+        self.missing.iter().for_each(|it| it.stored.prefetch(it.range.clone()));
+    }
+
     fn load_with(
         &mut self,
         read: impl Fn(&dyn StoredValues, Range<usize>) -> Option<Vec<u8>>,

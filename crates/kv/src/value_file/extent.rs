@@ -202,6 +202,14 @@ impl StoredValues for Extent {
         self.read_with(range, |pages, offset| self.file.storage.read_cached_at(pages, offset)).ok()
     }
 
+    fn prefetch(&self, range: Range<usize>) {
+        let page_bytes = self.file.page_bytes;
+        for run in self.runs(range.start / page_bytes..range.end.div_ceil(page_bytes)) {
+            let offset = self.file.offset_of(self.pages[run.start].number);
+            self.file.storage.prefetch(offset..offset + (run.len() * page_bytes) as u64);
+        }
+    }
+
     fn read_all(&self, _: usize) -> Vec<u8> {
         self.try_read_all().unwrap_or_else(|error| self.file.storage.value_lost(error))
     }

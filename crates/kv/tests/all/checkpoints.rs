@@ -16,7 +16,7 @@ pub struct Saved {
     pub release: Release,
 }
 
-fn freeze(store: &mut Store) -> Checkpoint {
+pub fn freeze(store: &mut Store) -> Checkpoint {
     store.checkpoint_files().unwrap().freeze()
 }
 
@@ -54,7 +54,7 @@ struct Member {
     /// The checkpoints that a restart may load, each with the snapshot of its state.
     saved: Vec<(Saved, Vec<u8>)>,
     saving: Option<(Box<dyn Snapshot>, Saved, Vec<u8>)>,
-    /// A slow reader, and what it must read.
+    /// A slow reader, and what it must still read.
     reading: Option<(Box<dyn Snapshot>, Vec<u8>)>,
     /// A snapshot that arrives, and the number of its converted bytes.
     receiving: Option<(Box<dyn Conversion>, Vec<u8>, usize)>,
@@ -81,7 +81,7 @@ impl Member {
             20..24 => drop(reader.transfer_values()),
             24 => drop(reader.return_spare_pages()),
             25 => self.disk.is_full.store(random.one_in(8), Relaxed),
-            26 => self.read(),
+            26 => self.read(random),
             27 if self.saved.len() > 1 => (self.saved.remove(0).0.release)(),
             28 if !self.saved.is_empty() && random.one_in(4) => self.restart(random),
             29 if random.one_in(8) => self.restore_snapshot(),
@@ -130,14 +130,16 @@ impl Member {
         self.saved.push((saved, state));
     }
 
-    fn read(&mut self) {
-        if let Some((mut frozen, expected)) = self.reading.take() {
-            let mut bytes = Vec::new();
-            frozen.read_chunk(usize::MAX, &mut bytes).unwrap();
-            assert!(bytes == expected, "a reader gets the state at which it began");
-        } else {
+    fn read(&mut self, random: &mut Random) {
+        let Some((mut frozen, expected)) = self.reading.take() else {
             self.reading = Some((self.store.snapshot(), snapshot(&mut self.store, 1 << 20)));
-        }
+            return;
+        };
+        let (mut bytes, bytes_max) = (Vec::new(), random.pick(&[1, usize::MAX]));
+        frozen.read_chunk(bytes_max, &mut bytes).unwrap();
+        let (read, rest) = expected.split_at(bytes_max.min(expected.len()));
+        assert!(bytes == read, "a reader gets the state at which it began");
+        self.reading = (!rest.is_empty()).then(|| (frozen, rest.to_vec()));
     }
 
     fn save(&mut self) {

@@ -1,7 +1,7 @@
 //! Compaction frees memory in small steps that do not delay requests.
 
 use crate::random::Random;
-use crate::support::{do_compact, do_delete, do_put, range, snapshot};
+use crate::support::{do_compact, do_delete, do_put, range};
 use driftless_kv::{PinnedRange, RangeRequest, Store};
 use driftless_machine::StateMachine;
 use std::any::Any;
@@ -86,34 +86,6 @@ fn a_long_history_of_one_key_is_compacted_in_steps() {
     assert_eq!(reader.range(&at).unwrap().kvs[0].version, 20_000);
 }
 
-#[test]
-fn compaction_waits_for_an_open_snapshot() {
-    let mut store = Store::with_segment_bytes(1024);
-    for n in 0..1_000 {
-        do_put(&mut store, &format!("key{:02}", n % 50), "a value of some length");
-    }
-    let expected = snapshot(&mut store, 1 << 20);
-    let mut frozen = store.snapshot();
-    let mut bytes = Vec::new();
-    frozen.read_chunk(700, &mut bytes).unwrap();
-    let last = do_put(&mut store, "z", "");
-    do_compact(&mut store, last).unwrap();
-    idle(&mut store);
-    let pinned = store.reader().size();
-    loop {
-        let before = bytes.len();
-        frozen.read_chunk(700, &mut bytes).unwrap();
-        if bytes.len() == before {
-            break;
-        }
-    }
-    assert!(bytes == expected, "the state as it was frozen");
-    drop(frozen);
-    idle(&mut store);
-    let free = store.reader().size();
-    assert!(free.total_bytes < pinned.total_bytes / 4, "{free:?} of {pinned:?}");
-}
-
 /// An operator frees space in this way: deletes keys, and compacts at the current revision.
 #[test]
 fn values_that_the_compacted_revision_has_replaced_are_freed_also_after_an_earlier_compaction() {
@@ -133,23 +105,6 @@ fn values_that_the_compacted_revision_has_replaced_are_freed_also_after_an_earli
         let left = store.reader().size();
         assert!(left.total_bytes < full.total_bytes / 4, "{left:?} of {full:?}");
     }
-}
-
-/// The server calls `sweep` for as long as the store is evacuating.
-#[test]
-fn a_store_is_not_evacuating_while_a_backup_prevents_that() {
-    let mut store = Store::with_segment_bytes(1024);
-    let revisions = (0..500).map(|_| do_put(&mut store, "key", "a value of some length"));
-    let last = revisions.last().unwrap();
-    do_compact(&mut store, last).unwrap();
-    let reader = store.reader();
-    let (backup, before) = (reader.history(), reader.size().total_bytes);
-    while reader.sweep() {}
-    assert!(!reader.is_evacuating());
-    drop(backup);
-    assert!(reader.is_evacuating());
-    while reader.sweep() {}
-    assert!(!reader.is_evacuating() && reader.size().total_bytes < before / 4);
 }
 
 /// Two stores get the same commands, and one of them begins and ends snapshots and backups.
@@ -226,32 +181,6 @@ fn a_snapshot_adds_nothing_to_the_use_of_small_keys_also_while_its_history_is_re
             assert_same_use();
         }
         assert_same_use();
-    }
-}
-
-#[test]
-fn a_backup_is_not_blamed_for_the_history_that_an_older_one_keeps() {
-    let mut store = Store::with_segment_bytes(8192);
-    let reader = store.reader();
-    let mut overwrite = |times, compacts| {
-        let revision = (0..times).fold(0, |_, _| do_put(&mut store, "key", &"v".repeat(1000)));
-        if compacts {
-            do_compact(&mut store, revision).unwrap();
-        }
-        while reader.sweep() {}
-    };
-    let old = reader.history();
-    overwrite(100, false);
-    assert!(!reader.holds_more_than(old.compact_revision(), 0));
-
-    overwrite(1, true);
-    let young = reader.history();
-    assert!(!reader.holds_more_than(young.compact_revision(), 0));
-
-    overwrite(30, true);
-    for (backup, bytes) in [(old, 130_000), (young, 30_000)] {
-        assert!(reader.holds_more_than(backup.compact_revision(), bytes - 10_000));
-        assert!(!reader.holds_more_than(backup.compact_revision(), bytes + 10_000));
     }
 }
 

@@ -16,6 +16,7 @@ mod concurrent_reads;
 mod conversion;
 mod current_revision;
 mod eviction;
+mod frozen_states;
 mod given_up_reads;
 mod lease_holders;
 mod lease_outages;

@@ -2,6 +2,7 @@
 
 use crate::random::Random;
 use driftless_kv::{Store, ValueStorage};
+use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
@@ -12,6 +13,9 @@ pub struct Disk {
     pub content: Mutex<Vec<u8>>,
     synced: Mutex<Vec<u8>>,
     pub reads: AtomicUsize,
+    /// The offsets that were announced, and the number of reads that began at another one.
+    prefetched: Mutex<BTreeSet<u64>>,
+    pub unannounced_reads: AtomicUsize,
     pub written_bytes: AtomicUsize,
     pub requests: AtomicUsize,
     pub is_full: AtomicBool,
@@ -58,6 +62,8 @@ impl ValueStorage for Disk {
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         self.reads.fetch_add(1, Relaxed);
+        let is_announced = self.prefetched.lock().unwrap().contains(&offset);
+        self.unannounced_reads.fetch_add(usize::from(!is_announced), Relaxed);
         let content = self.content.lock().unwrap();
         let bytes = content.get(offset as usize..offset as usize + buffer.len());
         buffer.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);
@@ -69,6 +75,10 @@ impl ValueStorage for Disk {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         self.read_at(buffer, offset)
+    }
+
+    fn prefetch(&self, range: Range<u64>) {
+        self.prefetched.lock().unwrap().extend(range);
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {

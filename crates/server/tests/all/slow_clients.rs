@@ -183,33 +183,34 @@ async fn a_compaction_makes_room_for_the_very_next_write() {
 }
 
 #[tokio::test]
-async fn a_slow_snapshot_fails_no_write_and_ends_when_it_keeps_more_than_the_quota() {
+async fn slow_snapshots_fail_no_write_and_the_oldest_ends_when_they_keep_too_much() {
     let limits = Limits { quota_bytes: 10 * MIB as u64, ..Limits::default() };
     let server = start_with(limits, ConnectionLimits::default()).await;
     fill(&server, 8, MIB);
     let client = connect(&server, 65_535, 1 << 30).await;
-    let mut snapshots = Vec::new();
-    for _ in 0..2 {
+    let begin_and_overwrite = async |times| {
         let request = encode(&pb::SnapshotRequest {});
         let mut snapshot = open(&client, "/etcdserverpb.Maintenance/Snapshot", request).await;
         read(&mut snapshot, 1).await.unwrap();
-        snapshots.push(snapshot);
-    }
-    let overwrite = async |times| {
-        for _ in 0..times {
-            server.compact(server.put("k0", &"v".repeat(MIB)).await).await;
+        for key in (0..8).cycle().take(8 * times) {
+            server.compact(server.put(&format!("k{key}"), &"v".repeat(MIB)).await).await;
         }
+        sleep(Duration::from_millis(500)).await;
+        snapshot
     };
 
-    overwrite(8).await;
-    sleep(Duration::from_millis(500)).await;
-    assert!(read(&mut snapshots[0], usize::MAX).await.unwrap() > 8 * MIB);
+    let mut only = begin_and_overwrite(4).await;
+    assert!(read(&mut only, usize::MAX).await.unwrap() > 8 * MIB);
 
-    overwrite(4).await;
-    let is_released = || server.backend.reader().size().total_bytes < 12 * MIB as u64;
-    wait_until("the history is released", is_released).await;
-    assert!(read(&mut snapshots[1], usize::MAX).await.unwrap() < MIB);
-    assert_eq!(snapshots[1].trailers().await.unwrap().unwrap()["grpc-status"], "14");
+    let mut oldest = begin_and_overwrite(1).await;
+    let younger = [begin_and_overwrite(1).await, begin_and_overwrite(1).await];
+    let is_released = || server.backend.reader().kept_bytes() < 18 * MIB as u64;
+    wait_until("the oldest copy is released", is_released).await;
+    assert!(read(&mut oldest, usize::MAX).await.unwrap() < MIB);
+    assert_eq!(oldest.trailers().await.unwrap().unwrap()["grpc-status"], "14");
+    for mut snapshot in younger {
+        assert!(read(&mut snapshot, usize::MAX).await.unwrap() > 8 * MIB);
+    }
 }
 
 /// One connection, like that of a proxy, leaves more unread than the budget has.

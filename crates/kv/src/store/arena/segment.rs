@@ -1,6 +1,7 @@
 //! One segment of the arena, and the space that it takes.
 
 use super::Kind;
+use super::frozen::ReleasedHeads;
 use super::page_uses::PageUses;
 use super::trailer::{TRAILER_BYTES, Trailer};
 use crate::store::value::Values;
@@ -16,6 +17,8 @@ const SIZE_FACTOR: usize = 4;
 
 pub(super) struct Segment {
     pub(super) heads: Vec<u8>,
+    /// Where frozen arenas find them later.
+    pub(super) released_heads: ReleasedHeads,
     pub(super) values: Values,
     /// The values in the value file, if they are there. They may also be in memory.
     pub(super) extent: Option<Arc<Extent>>,
@@ -51,6 +54,7 @@ impl Segment {
     pub(super) fn new(kind: Kind, serial: u64, values: Values, segment_bytes: usize) -> Self {
         Self {
             heads: Vec::new(),
+            released_heads: Arc::default(),
             values,
             extent: None,
             pages: PageUses::new(segment_bytes),

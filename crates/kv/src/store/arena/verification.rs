@@ -39,7 +39,10 @@ impl SegmentCopy {
         let values = match &self.values {
             Values::Open(values) => values,
             Values::Closed(values) => &**values,
-            Values::Evicted(stored) => &stored.read_all(self.value_bytes),
+            Values::Evicted(stored) => {
+                stored.prefetch(0..self.value_bytes);
+                &stored.read_all(self.value_bytes)
+            }
         };
         first_changed(&self.heads, values)
     }

@@ -67,11 +67,14 @@ pub(super) struct Maintenance<B> {
     long_reads: Admission,
     /// The answers of `HashKV` for the highest revisions.
     hashes: Mutex<BTreeMap<i64, StateHash>>,
+    /// Held by the oldest call of `Snapshot`. The others follow in the order of their starts.
+    downloads: tokio::sync::Mutex<()>,
 }
 
 impl<B: Backend> Maintenance<B> {
     pub(super) fn new(member: Arc<LocalMember<B>>, watches: Hub, long_reads: Admission) -> Self {
-        Self { member, watches, long_reads, hashes: Mutex::default() }
+        let (hashes, downloads) = Default::default();
+        Self { member, watches, long_reads, hashes, downloads }
     }
 
     pub(crate) fn member_status(&self) -> pb::StatusResponse {

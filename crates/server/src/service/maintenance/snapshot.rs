@@ -1,8 +1,7 @@
 //! `Maintenance.Snapshot`: a snapshot file in etcd's format, written while it is sent.
 //!
-//! It contains the state of one moment, while more writes are applied. The memory does not depend on the
-//! size of the store, and a slow client only keeps compacted versions from being removed. These do not count
-//! against the quota, but the call ends if they exceed it, or the disk space that is left.
+//! It contains the state of one moment, while more writes are applied. A slow client keeps the versions of that moment,
+//! which do not count against the quota. The member has space for one such copy. Further ones may end the oldest call.
 
 use super::Maintenance;
 use crate::backend::Backend;
@@ -46,25 +45,30 @@ impl<B: Backend> Maintenance<B> {
         let pb::SnapshotRequest {} = only_request(requests).await?;
         self.member.wait_until_complete(call).await?;
         let compacted = store.compact_revision();
-        let holds_too_much = async {
-            while !store.holds_more_than(compacted, self.held_bytes_max(store)) {
+        let keeps_too_much = async {
+            let _is_oldest = self.downloads.lock().await;
+            sleep(CHECK_INTERVAL).await;
+            while store.compact_revision() == compacted
+                || store.kept_bytes() <= self.kept_bytes_max(store)
+            {
                 sleep(CHECK_INTERVAL).await;
             }
             log::warn!("{}", NEEDS_SPACE.message.trim_start_matches("driftless: "));
         };
         tokio::select! {
             sent = self.send_snapshot(store, responses, budget) => sent,
-            () = holds_too_much => Err(NEEDS_SPACE),
+            () = keeps_too_much => Err(NEEDS_SPACE),
         }
     }
 
-    /// The size of the compacted versions that a snapshot may keep. Their keys are in memory, so the disk is not the only limit.
-    fn held_bytes_max(&self, store: &Reader) -> usize {
-        if self.member.refuses_writes().is_some() {
+    /// The size of the compacted versions that all snapshots may keep. Their keys are in memory, so the disk is not the only limit.
+    fn kept_bytes_max(&self, store: &Reader) -> u64 {
+        if self.member.backend().status().low_space {
             return 0;
         }
         let limits = [u64::try_from(self.member.quota()).ok(), store.free_disk_bytes()];
-        limits.into_iter().flatten().min().map_or(usize::MAX, |bytes| bytes as usize)
+        let further = limits.into_iter().flatten().min().unwrap_or(u64::MAX);
+        store.size().total_bytes.saturating_add(further)
     }
 
     async fn send_snapshot(

@@ -1,0 +1,240 @@
+//! The versions of a store at one moment, for a snapshot or a backup whose reader may be slow.
+//!
+//! The first read lists their locations, and freezes the arena. History is pinned only until then. So a reader keeps
+//! at most the store of that moment, however much is written and compacted later.
+
+use crate::key_value::RangeEnd;
+use crate::shared::{Pin, Shared, StateReplaced};
+use crate::store::StoreState;
+use crate::store::arena::{FrozenArena, Location};
+use crate::store::record::Record;
+use crate::store::value::{Value, ValueBuffer};
+use parking_lot::RwLockReadGuard;
+use std::ops::ControlFlow;
+use std::sync::{Arc, LazyLock};
+
+/// The number of versions in a step, during which no command is applied.
+const STEP_VERSIONS: usize = 512;
+/// The size of the values that the disk reads in advance.
+const PREFETCH_BYTES: usize = 2 << 20;
+
+/// The order of the *settled* versions, which are from before the compacted revision. The others follow by revision.
+#[derive(Clone, Copy)]
+pub(crate) enum Order {
+    Key,
+    Revision,
+}
+
+/// What follows the head of each version.
+#[derive(Clone, Copy)]
+pub(crate) enum Content {
+    Value,
+    Hash,
+}
+
+type Listed = Result<List, StateReplaced>;
+
+/// A reader of the versions. Its clones share their list.
+#[derive(Clone)]
+pub(crate) struct FrozenVersions {
+    shared: Arc<Shared>,
+    generation: i64,
+    list: Arc<LazyLock<Listed, Box<dyn FnOnce() -> Listed + Send>>>,
+    /// The number of versions that were encoded, and of those that were prefetched.
+    encoded: usize,
+    prefetched: usize,
+}
+
+struct List {
+    locations: Vec<Location>,
+    settled: usize,
+    arena: Arc<FrozenArena>,
+}
+
+impl FrozenVersions {
+    pub(crate) fn new(
+        shared: &Arc<Shared>,
+        state: &RwLockReadGuard<'_, StoreState>,
+        order: Order,
+    ) -> Self {
+        let listing = Listing {
+            shared: Arc::clone(shared),
+            pin: shared.pin_for_member(state, state.compact_revision),
+            revision: state.revision,
+            compact_revision: state.compact_revision,
+        };
+        Self {
+            shared: Arc::clone(shared),
+            generation: shared.generation(),
+            list: Arc::new(LazyLock::new(Box::new(move || listing.run(order)))),
+            encoded: 0,
+            prefetched: 0,
+        }
+    }
+
+    /// The number of the settled versions that are not encoded yet, and of all such versions.
+    pub(crate) fn remaining(&self) -> Result<(usize, usize), StateReplaced> {
+        let List { locations, settled, .. } = self.list()?;
+        Ok((settled.saturating_sub(self.encoded), locations.len() - self.encoded))
+    }
+
+    /// Starts again with the first version.
+    pub(crate) fn restart(&mut self) {
+        (self.encoded, self.prefetched) = (0, 0);
+    }
+
+    /// Encodes up to `count` further versions, while `out` is shorter than `bytes_max`. Returns how many.
+    pub(crate) fn encode(
+        &mut self,
+        count: usize,
+        content: Content,
+        bytes_max: usize,
+        out: &mut ValueBuffer,
+    ) -> Result<usize, StateReplaced> {
+        let encoded = self.visit_next(count, |record, hash| {
+            record.encode_head(out.bytes_mut());
+            match content {
+                Content::Value => out.push(record.value.unwrap_or_default()),
+                Content::Hash => out.bytes_mut().extend_from_slice(&hash.to_le_bytes()),
+            }
+            out.len() < bytes_max
+        })?;
+        self.encoded += encoded;
+        Ok(encoded)
+    }
+
+    /// Reads the evicted values that were encoded into `out`. They are scattered, so a disk is only fast if it gets many
+    /// requests at once.
+    pub(crate) fn load(&mut self, out: &mut ValueBuffer) -> Result<(), StateReplaced> {
+        if !out.load_if_cached() && self.prefetched <= self.encoded {
+            let (mut evicted, mut bytes) = (Vec::new(), 0);
+            let visited = self.visit_next(STEP_VERSIONS, |record, _| {
+                if let Some(Value::Evicted { stored, offset, length }) = record.value {
+                    evicted.push((Arc::clone(stored), offset..offset + length));
+                    bytes += length;
+                }
+                bytes < PREFETCH_BYTES
+            })?;
+            self.prefetched = self.encoded + visited;
+
+            out.prefetch();
+            for (stored, range) in evicted {
+                stored.prefetch(range);
+            }
+        }
+        out.load();
+        Ok(())
+    }
+
+    /// Visits up to `count` versions after the encoded ones, under the lock, while `visit` returns true. Returns how many.
+    fn visit_next(
+        &self,
+        count: usize,
+        mut visit: impl FnMut(&Record<'_>, u32) -> bool,
+    ) -> Result<usize, StateReplaced> {
+        let list = self.list()?;
+        let state = self.shared.state.read();
+        if self.generation != self.shared.generation() {
+            return Err(StateReplaced);
+        }
+
+        let mut visited = 0;
+        for location in list.locations[self.encoded..].iter().take(count.min(STEP_VERSIONS)) {
+            let (record, hash) = list.arena.record(&state.versioned.arena, *location);
+            visited += 1;
+            if !visit(&record, hash) {
+                break;
+            }
+        }
+        Ok(visited)
+    }
+
+    fn list(&self) -> Result<&List, StateReplaced> {
+        LazyLock::force(&self.list).as_ref().map_err(|error| *error)
+    }
+}
+
+/// Finds the versions in steps, while commands are applied.
+struct Listing {
+    shared: Arc<Shared>,
+    pin: Pin,
+    revision: i64,
+    compact_revision: i64,
+}
+
+impl Listing {
+    fn run(self, order: Order) -> Listed {
+        let _keeps_locations = self.shared.pin_locations(&self.lock()?, i64::MAX);
+        let mut locations = Vec::new();
+        match order {
+            Order::Key => self.visit_settled(|_, location| locations.push(location))?,
+            Order::Revision => {
+                let mut found = Vec::new();
+                self.visit_settled(|it, location| found.push((it.main, it.sub, location)))?;
+                found.sort_unstable_by_key(|(main, sub, _)| (*main, *sub));
+                locations.extend(found.into_iter().map(|(.., location)| location));
+            }
+        }
+        let settled = locations.len();
+        self.add_log(&mut locations)?;
+        locations.shrink_to_fit();
+
+        let state = self.lock()?;
+        let arena = self.shared.freeze_arena(&state);
+        Ok(List { locations, settled, arena })
+    }
+
+    fn lock(&self) -> Result<RwLockReadGuard<'_, StoreState>, StateReplaced> {
+        let state = self.shared.state.read();
+        self.pin.check().map(|()| state)
+    }
+
+    /// Visits the settled versions in the order of their keys.
+    fn visit_settled(
+        &self,
+        mut visit: impl FnMut(&Record<'_>, Location),
+    ) -> Result<(), StateReplaced> {
+        // The first write has revision 2.
+        let mut next_key = (self.compact_revision > 2).then(Vec::new);
+        while let Some(from) = next_key.take() {
+            let state = self.lock()?;
+            let (versioned, mut budget) = (&state.versioned, STEP_VERSIONS);
+            state.index.visit(versioned, &from, RangeEnd::Open, |entries| {
+                for entry in entries {
+                    if budget == 0 {
+                        next_key = Some(versioned.key(*entry).to_vec());
+                        return ControlFlow::Break(());
+                    }
+                    budget -= 1;
+                    let mut retained =
+                        versioned.retained(*entry, self.compact_revision, self.revision);
+                    let Some(oldest) = retained.next() else { continue };
+                    let location = versioned.get(*entry, oldest);
+                    let record = versioned.arena.record(location);
+                    if record.main < self.compact_revision {
+                        visit(&record, location);
+                    }
+                }
+                ControlFlow::Continue(())
+            });
+        }
+        Ok(())
+    }
+
+    /// Adds the versions from the compacted revision on.
+    fn add_log(&self, locations: &mut Vec<Location>) -> Result<(), StateReplaced> {
+        let mut cursor = self.lock()?.versioned.arena.seek(self.compact_revision);
+        loop {
+            let state = self.lock()?;
+            for _ in 0..STEP_VERSIONS {
+                let found = state.versioned.arena.log_record(cursor);
+                let Some((location, _, next)) = found.filter(|it| it.1.main <= self.revision)
+                else {
+                    return Ok(());
+                };
+                locations.push(location);
+                cursor = next;
+            }
+        }
+    }
+}

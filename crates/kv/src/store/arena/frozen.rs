@@ -1,0 +1,88 @@
+//! The records of an arena at one moment. They stay readable while the arena removes and moves them.
+//!
+//! Nothing large is copied. A frozen segment shares the values, and reads the heads from the arena until that releases them.
+
+use super::trailer::Trailer;
+use super::{Arena, Location, page_bytes};
+use crate::store::record::Record;
+use crate::store::value::Values;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+/// The heads of a segment, once the arena has released it.
+pub(super) type ReleasedHeads = Arc<OnceLock<Vec<u8>>>;
+
+pub(crate) struct FrozenArena {
+    /// By their numbers in the arena at that moment.
+    segments: Vec<Option<FrozenSegment>>,
+}
+
+struct FrozenSegment {
+    heads: ReleasedHeads,
+    values: Values,
+    size: Kept,
+}
+
+/// A size that frozen arenas keep, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Kept {
+    /// The records, in memory or on disk.
+    pub(crate) records: u64,
+    /// The pages in the value file.
+    pub(crate) pages: u64,
+}
+
+impl Arena {
+    pub(crate) fn freeze(&self) -> FrozenArena {
+        let segments = self.segments.iter().map(|segment| {
+            let segment = segment.as_ref().filter(|it| it.live > 0)?;
+            let is_evicted = matches!(segment.values, Values::Evicted(_));
+            let pages = segment.extent.as_ref().filter(|_| is_evicted).map(|it| it.kept_pages());
+            let size = Kept {
+                records: segment.sums().total as u64,
+                pages: (pages.unwrap_or(0) * page_bytes(self.segment_bytes)) as u64,
+            };
+            let heads = Arc::clone(&segment.released_heads);
+            Some(FrozenSegment { heads, values: segment.values.clone(), size })
+        });
+        FrozenArena { segments: segments.collect() }
+    }
+
+    /// What the `frozen` arenas keep, and this one does not need any more. What they share counts once.
+    pub(crate) fn kept_by(&self, frozen: &[Arc<FrozenArena>]) -> Kept {
+        // A segment only loses values, so its largest version contains the others.
+        let mut largest = BTreeMap::<_, Kept>::new();
+        for (number, segment) in frozen.iter().flat_map(|it| it.segments.iter().enumerate()) {
+            let Some(FrozenSegment { heads, size, .. }) = segment else { continue };
+            let Kept { records, pages } = largest.entry((number, Arc::as_ptr(heads))).or_default();
+            (*records, *pages) = (size.records.max(*records), size.pages.max(*pages));
+        }
+
+        let mut kept = Kept::default();
+        for ((number, heads), size) in largest {
+            let own = self.segments.get(number).and_then(Option::as_ref);
+            let own = own.filter(|it| Arc::as_ptr(&it.released_heads) == heads);
+            let needed = own.map_or_default(|it| it.sums());
+            kept.records += size.records.saturating_sub(needed.total as u64);
+            kept.pages += size.pages.saturating_sub(needed.stored as u64);
+        }
+        kept
+    }
+}
+
+impl FrozenArena {
+    /// The record that was readable at a location when `arena` was frozen, and the hash of its value.
+    pub(crate) fn record<'a>(&'a self, arena: &'a Arena, location: Location) -> (Record<'a>, u32) {
+        let number = location.segment();
+        let segment = self.segments[number as usize].as_ref().expect("it had a readable record");
+        let heads = segment.heads.get().unwrap_or_else(|| &arena.segment(number).heads);
+        let head = &heads[location.offset()..];
+
+        let (record, head_bytes) = Record::decode_head(head, |rest, length| {
+            Some(segment.values.get(Trailer::decode(rest)?.value_offset, length))
+        })
+        .expect("all records in memory are valid");
+        let trailer = Trailer::decode(&head[head_bytes..]).expect("it follows each head");
+        (record, trailer.value_hash)
+    }
+}
