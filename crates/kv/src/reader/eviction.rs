@@ -66,9 +66,7 @@ impl Reader {
     /// The free space on the disk of the value file, besides that for a copy of the store. `None` if it has no known limit.
     pub fn free_disk_bytes(&self) -> Option<u64> {
         let available = self.shared().eviction.get()?.file.storage.available_bytes()?;
-        let state = self.shared().state.read();
-        let for_copy = state.used_record_bytes() as u64;
-        Some(available.saturating_sub(for_copy.saturating_sub(self.shared().kept(&state).pages)))
+        Some(available.saturating_sub(self.shared().state.read().used_record_bytes() as u64))
     }
 
     /// Whether a further checkpoint frees enough disk space to be worth its writes.

@@ -188,7 +188,7 @@ async fn slow_snapshots_fail_no_write_and_the_oldest_ends_when_they_keep_too_muc
     let server = start_with(limits, ConnectionLimits::default()).await;
     fill(&server, 8, MIB);
     let client = connect(&server, 65_535, 1 << 30).await;
-    let begin_and_overwrite = async |times| {
+    let begin_and_overwrite = async |times: usize| {
         let request = encode(&pb::SnapshotRequest {});
         let mut snapshot = open(&client, "/etcdserverpb.Maintenance/Snapshot", request).await;
         read(&mut snapshot, 1).await.unwrap();
@@ -202,15 +202,17 @@ async fn slow_snapshots_fail_no_write_and_the_oldest_ends_when_they_keep_too_muc
     let mut only = begin_and_overwrite(4).await;
     assert!(read(&mut only, usize::MAX).await.unwrap() > 8 * MIB);
 
-    let mut oldest = begin_and_overwrite(1).await;
-    let younger = [begin_and_overwrite(1).await, begin_and_overwrite(1).await];
-    let is_released = || server.backend.reader().kept_bytes() < 18 * MIB as u64;
-    wait_until("the oldest copy is released", is_released).await;
-    assert!(read(&mut oldest, usize::MAX).await.unwrap() < MIB);
-    assert_eq!(oldest.trailers().await.unwrap().unwrap()["grpc-status"], "14");
-    for mut snapshot in younger {
+    // These keep the same versions.
+    for mut snapshot in [begin_and_overwrite(0).await, begin_and_overwrite(2).await] {
         assert!(read(&mut snapshot, usize::MAX).await.unwrap() > 8 * MIB);
     }
+
+    let (mut older, mut younger) = (begin_and_overwrite(1).await, begin_and_overwrite(1).await);
+    let is_released = || server.backend.reader().kept_bytes() < 10 * MIB as u64;
+    wait_until("the older copy is released", is_released).await;
+    assert!(read(&mut older, usize::MAX).await.unwrap() < MIB);
+    assert_eq!(older.trailers().await.unwrap().unwrap()["grpc-status"], "14");
+    assert!(read(&mut younger, usize::MAX).await.unwrap() > 8 * MIB);
 }
 
 /// One connection, like that of a proxy, leaves more unread than the budget has.

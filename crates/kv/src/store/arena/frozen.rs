@@ -2,6 +2,7 @@
 //!
 //! Nothing large is copied. A frozen segment shares the values, and reads the heads from the arena until that releases them.
 
+use super::segment::Segment;
 use super::trailer::Trailer;
 use super::{Arena, Location, page_bytes};
 use crate::store::record::Record;
@@ -62,7 +63,7 @@ impl Arena {
         for ((number, heads), size) in largest {
             let own = self.segments.get(number).and_then(Option::as_ref);
             let own = own.filter(|it| Arc::as_ptr(&it.released_heads) == heads);
-            let needed = own.map_or_default(|it| it.sums());
+            let needed = own.map_or_default(Segment::sums);
             kept.records += size.records.saturating_sub(needed.total as u64);
             kept.pages += size.pages.saturating_sub(needed.stored as u64);
         }

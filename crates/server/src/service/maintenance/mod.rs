@@ -67,8 +67,8 @@ pub(super) struct Maintenance<B> {
     long_reads: Admission,
     /// The answers of `HashKV` for the highest revisions.
     hashes: Mutex<BTreeMap<i64, StateHash>>,
-    /// Held by the oldest call of `Snapshot`. The others follow in the order of their starts.
-    downloads: tokio::sync::Mutex<()>,
+    /// Each call of `Snapshot` has a further reference to this lock, and the oldest one holds it.
+    downloads: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl<B: Backend> Maintenance<B> {

@@ -1,7 +1,7 @@
 //! `Maintenance.Snapshot`: a snapshot file in etcd's format, written while it is sent.
 //!
 //! It contains the state of one moment, while more writes are applied. A slow client keeps the versions of that moment,
-//! which do not count against the quota. The member has space for one such copy. Further ones may end the oldest call.
+//! which do not count against the quota. The member has space for one such copy, so the oldest of several calls may end.
 
 use super::Maintenance;
 use crate::backend::Backend;
@@ -46,7 +46,7 @@ impl<B: Backend> Maintenance<B> {
         self.member.wait_until_complete(call).await?;
         let compacted = store.compact_revision();
         let keeps_too_much = async {
-            let _is_oldest = self.downloads.lock().await;
+            let _is_oldest = Arc::clone(&self.downloads).lock_owned().await;
             sleep(CHECK_INTERVAL).await;
             while store.compact_revision() == compacted
                 || store.kept_bytes() <= self.kept_bytes_max(store)
@@ -66,9 +66,12 @@ impl<B: Backend> Maintenance<B> {
         if self.member.backend().status().low_space {
             return 0;
         }
+        let is_only_call = Arc::strong_count(&self.downloads) == 2;
+        if is_only_call {
+            return u64::MAX;
+        }
         let limits = [u64::try_from(self.member.quota()).ok(), store.free_disk_bytes()];
-        let further = limits.into_iter().flatten().min().unwrap_or(u64::MAX);
-        store.size().total_bytes.saturating_add(further)
+        limits.into_iter().flatten().min().unwrap_or(u64::MAX)
     }
 
     async fn send_snapshot(
