@@ -51,12 +51,12 @@ impl Eviction {
         }
     }
 
-    /// How much less disk space the member must keep free. A frozen state is a copy of the store, so its pages may take
-    /// the space for one. They still do after its end, until the file has reused or returned them.
+    /// How much less disk space the member must keep free. A frozen state is a copy of the store, so its pages may use the
+    /// space that is reserved for a copy. After its reader has ended, they count until the file reuses or returns them.
     pub(crate) fn bytes_to_lend(&self, state: &StoreState, kept: Kept) -> u64 {
         let file_bytes = self.file.used_bytes() + self.file.spare_bytes();
         let unneeded = file_bytes.saturating_sub(state.versioned.arena.stored_bytes() as u64);
-        kept.pages.max(unneeded.min(self.lent_bytes.load(Relaxed)))
+        kept.disk_bytes.max(unneeded.min(self.lent_bytes.load(Relaxed)))
     }
 
     /// Notifies the application if values must move.

@@ -16,7 +16,7 @@ use std::sync::Arc;
 const STEP_BYTES: usize = 128 << 10;
 
 /// The content of a store at one moment, while more commands are applied. Its versions are kept until
-/// this is dropped. The quota does not limit them, so the caller must watch [`Reader::kept_bytes`].
+/// this is dropped. The quota does not limit them, so the caller must watch [`Reader::kept`].
 pub struct History {
     versions: FrozenVersions,
     revision: i64,

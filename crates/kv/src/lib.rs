@@ -117,6 +117,7 @@ pub use {
     range_parts::{RangePart, RangeParts},
     reader::ValueFileSize,
     shared::StateReplaced,
+    store::arena::Kept,
     unloaded::Unloaded,
     value_storage::{StoredValues, ValueStorage},
     version::Version,

@@ -23,6 +23,7 @@ use crate::range_parts::RangeParts;
 use crate::reply::{RangeResponse, ReadError, TxnResponse};
 use crate::shared::{LOCK_TIMEOUT, Pin, RevisionHook, Shared};
 use crate::standby::StandbyStatus;
+use crate::store::arena::Kept;
 use crate::store::value::Value;
 use crate::store::{At, StoreState, read_at};
 use crate::unloaded::Unloaded;
@@ -337,9 +338,9 @@ impl Reader {
         }
     }
 
-    /// The size of the compacted versions that only snapshots and backups keep. Each keeps at most the store at its start.
-    pub fn kept_bytes(&self) -> u64 {
-        self.shared.kept(&self.shared.state.read()).records
+    /// What only snapshots and backups keep.
+    pub fn kept(&self) -> Kept {
+        self.shared.kept(&self.shared.state.read())
     }
 
     /// About how much a compaction of all history would free.

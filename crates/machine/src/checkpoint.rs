@@ -50,7 +50,7 @@ pub trait Forkable: Snapshot {
 pub struct Checkpoint {
     /// The content of the file. Once it has ended, all data that it refers to is durable.
     pub content: Box<dyn Snapshot>,
-    /// About the size of a whole snapshot. The member keeps that much disk space free, so that it can receive one.
+    /// The disk space that the member keeps free, so that it can receive a whole snapshot. Copies that it sends may borrow it.
     pub copy_bytes: u64,
     /// To be called when no restart can load the file.
     pub release: Release,

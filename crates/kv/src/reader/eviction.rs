@@ -58,7 +58,9 @@ impl Reader {
         let needed = state.versioned.arena.stored_bytes() as u64;
         ValueFileSize {
             needed,
-            obsolete: file.used_bytes().saturating_sub(needed + self.shared().kept(&state).pages),
+            obsolete: file
+                .used_bytes()
+                .saturating_sub(needed + self.shared().kept(&state).disk_bytes),
             spare: file.spare_bytes(),
         }
     }

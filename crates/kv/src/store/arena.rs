@@ -19,7 +19,8 @@ mod trailer;
 mod transfer;
 mod verification;
 
-pub(crate) use frozen::{FrozenArena, Kept};
+pub(crate) use frozen::FrozenArena;
+pub use frozen::Kept;
 pub(crate) use page_uses::page_bytes;
 pub(crate) use saved::NewSegment;
 pub(crate) use transfer::{Moved, Transfer};

@@ -1,10 +1,10 @@
 //! However slow its reader is, a snapshot or a backup keeps at most the store at which it began.
 
 use crate::checkpoints::{Saved, freeze, save};
-use crate::eviction::evicting;
+use crate::eviction::{evicting, fill, transfer_all};
 use crate::random::Random;
 use crate::support::{do_compact, do_delete, do_put, snapshot};
-use driftless_kv::{History, Store};
+use driftless_kv::{History, Kept, Store};
 use driftless_machine::{CheckpointFiles, StateMachine};
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -71,7 +71,7 @@ fn slow_readers_get_their_state_and_keep_no_later_history() {
         for _ in 0..8 {
             let [(read, file_bytes), (alone, alone_bytes)] = write(&mut |_| {});
             assert_eq!(read.size(), alone.size());
-            assert!(read.kept_bytes() <= size_at_start && read.kept_bytes() > 0);
+            assert!((1..=size_at_start).contains(&read.kept().bytes));
             assert!(file_bytes <= alone_bytes + file_at_start, "{file_bytes}, {alone_bytes}");
             assert_eq!(read.value_file_size().obsolete, 0, "a checkpoint would free nothing");
 
@@ -83,7 +83,7 @@ fn slow_readers_get_their_state_and_keep_no_later_history() {
         copy.read_chunk(usize::MAX, &mut bytes).unwrap();
         assert!(versions == expected_versions && bytes == expected);
         drop((history, copy));
-        assert_eq!(reader.kept_bytes(), 0);
+        assert_eq!(reader.kept(), Kept::default());
     }
 }
 
@@ -107,6 +107,26 @@ fn a_slow_reader_takes_the_space_that_is_kept_free_for_a_copy() {
     assert!(reserve_after(&mut store, 0) < alone / 10, "the file still has that space");
     while reader.return_spare_pages() {}
     assert!(reserve_after(&mut store, 0).abs_diff(alone) < alone / 10);
+}
+
+#[test]
+fn a_reader_is_known_to_keep_evicted_values_and_a_replaced_state() {
+    let (mut store, _) = evicting(4096, 50_000);
+    fill(&mut store, 0..1000);
+    transfer_all(&store);
+    let mut history = store.reader().history();
+    read_step(&mut history, &mut Vec::new());
+    assert_eq!(store.reader().kept(), Kept::default());
+
+    fill(&mut store, 1000..2000);
+    transfer_all(&store);
+    let kept = store.reader().kept();
+    assert!((45_000..=50_000).contains(&kept.bytes) && kept.disk_bytes == 0, "{kept:?}");
+
+    let bytes = snapshot(&mut store, 1 << 20);
+    store.restore(&mut &bytes[..]).unwrap();
+    let kept = store.reader().kept();
+    assert!(kept.bytes > 100_000 && kept.disk_bytes >= 50_000, "{kept:?}");
 }
 
 #[test]

@@ -208,7 +208,7 @@ async fn slow_snapshots_fail_no_write_and_the_oldest_ends_when_they_keep_too_muc
     }
 
     let (mut older, mut younger) = (begin_and_overwrite(1).await, begin_and_overwrite(1).await);
-    let is_released = || server.backend.reader().kept_bytes() < 10 * MIB as u64;
+    let is_released = || server.backend.reader().kept().bytes < 10 * MIB as u64;
     wait_until("the older copy is released", is_released).await;
     assert!(read(&mut older, usize::MAX).await.unwrap() < MIB);
     assert_eq!(older.trailers().await.unwrap().unwrap()["grpc-status"], "14");

@@ -2,7 +2,7 @@
 //!
 //! Nothing large is copied. A frozen segment shares the values, and reads the heads from the arena until that releases them.
 
-use super::segment::Segment;
+use super::segment::{Segment, Sums};
 use super::trailer::Trailer;
 use super::{Arena, Location, page_bytes};
 use crate::store::record::Record;
@@ -21,16 +21,16 @@ pub(crate) struct FrozenArena {
 struct FrozenSegment {
     heads: ReleasedHeads,
     values: Values,
-    size: Kept,
+    sums: Sums,
 }
 
-/// A size that frozen arenas keep, in bytes.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Kept {
-    /// The records, in memory or on disk.
-    pub(crate) records: u64,
-    /// The pages in the value file.
-    pub(crate) pages: u64,
+/// What only snapshots and backups keep. Each of them keeps at most the store at its start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Kept {
+    /// The size of the compacted versions, and of the values that stay in memory although they were evicted.
+    pub bytes: u64,
+    /// The size of the pages in the value file.
+    pub disk_bytes: u64,
 }
 
 impl Arena {
@@ -39,12 +39,10 @@ impl Arena {
             let segment = segment.as_ref().filter(|it| it.live > 0)?;
             let is_evicted = matches!(segment.values, Values::Evicted(_));
             let pages = segment.extent.as_ref().filter(|_| is_evicted).map(|it| it.kept_pages());
-            let size = Kept {
-                records: segment.sums().total as u64,
-                pages: (pages.unwrap_or(0) * page_bytes(self.segment_bytes)) as u64,
-            };
+            let stored = pages.unwrap_or(0) * page_bytes(self.segment_bytes);
+            let sums = Sums { stored, ..segment.sums() };
             let heads = Arc::clone(&segment.released_heads);
-            Some(FrozenSegment { heads, values: segment.values.clone(), size })
+            Some(FrozenSegment { heads, values: segment.values.clone(), sums })
         });
         FrozenArena { segments: segments.collect() }
     }
@@ -52,20 +50,23 @@ impl Arena {
     /// What the `frozen` arenas keep, and this one does not need any more. What they share counts once.
     pub(crate) fn kept_by(&self, frozen: &[Arc<FrozenArena>]) -> Kept {
         // A segment only loses values, so its largest version contains the others.
-        let mut largest = BTreeMap::<_, Kept>::new();
+        let mut largest = BTreeMap::<_, Sums>::new();
         for (number, segment) in frozen.iter().flat_map(|it| it.segments.iter().enumerate()) {
-            let Some(FrozenSegment { heads, size, .. }) = segment else { continue };
-            let Kept { records, pages } = largest.entry((number, Arc::as_ptr(heads))).or_default();
-            (*records, *pages) = (size.records.max(*records), size.pages.max(*pages));
+            let Some(FrozenSegment { heads, sums, .. }) = segment else { continue };
+            let most = largest.entry((number, Arc::as_ptr(heads))).or_default();
+            most.total = most.total.max(sums.total);
+            most.resident = most.resident.max(sums.resident);
+            most.stored = most.stored.max(sums.stored);
         }
 
         let mut kept = Kept::default();
-        for ((number, heads), size) in largest {
+        for ((number, heads), most) in largest {
             let own = self.segments.get(number).and_then(Option::as_ref);
             let own = own.filter(|it| Arc::as_ptr(&it.released_heads) == heads);
             let needed = own.map_or_default(Segment::sums);
-            kept.records += size.records.saturating_sub(needed.total as u64);
-            kept.pages += size.pages.saturating_sub(needed.stored as u64);
+            let compacted = most.total.saturating_sub(needed.total);
+            kept.bytes += compacted.max(most.resident.saturating_sub(needed.resident)) as u64;
+            kept.disk_bytes += most.stored.saturating_sub(needed.stored) as u64;
         }
         kept
     }

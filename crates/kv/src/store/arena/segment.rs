@@ -17,7 +17,7 @@ const SIZE_FACTOR: usize = 4;
 
 pub(super) struct Segment {
     pub(super) heads: Vec<u8>,
-    /// Where frozen arenas find them later.
+    /// Receives the heads when the segment is released, so that frozen arenas can still read them.
     pub(super) released_heads: ReleasedHeads,
     pub(super) values: Values,
     /// The values in the value file, if they are there. They may also be in memory.

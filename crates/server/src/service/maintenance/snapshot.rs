@@ -44,13 +44,10 @@ impl<B: Backend> Maintenance<B> {
     ) -> Result<(), Status> {
         let pb::SnapshotRequest {} = only_request(requests).await?;
         self.member.wait_until_complete(call).await?;
-        let compacted = store.compact_revision();
         let keeps_too_much = async {
             let _is_oldest = Arc::clone(&self.downloads).lock_owned().await;
             sleep(CHECK_INTERVAL).await;
-            while store.compact_revision() == compacted
-                || store.kept_bytes() <= self.kept_bytes_max(store)
-            {
+            while self.has_space_for_snapshots(store) {
                 sleep(CHECK_INTERVAL).await;
             }
             log::warn!("{}", NEEDS_SPACE.message.trim_start_matches("driftless: "));
@@ -61,17 +58,16 @@ impl<B: Backend> Maintenance<B> {
         }
     }
 
-    /// The size of the compacted versions that all snapshots may keep. Their keys are in memory, so the disk is not the only limit.
-    fn kept_bytes_max(&self, store: &Reader) -> u64 {
-        if self.member.backend().status().low_space {
-            return 0;
+    /// Several snapshots can keep any number of copies. Their keys are in memory, so the disk is not the only limit.
+    fn has_space_for_snapshots(&self, store: &Reader) -> bool {
+        let kept = store.kept();
+        if kept.disk_bytes > 0 && self.member.backend().status().low_space {
+            return false;
         }
         let is_only_call = Arc::strong_count(&self.downloads) == 2;
-        if is_only_call {
-            return u64::MAX;
-        }
-        let limits = [u64::try_from(self.member.quota()).ok(), store.free_disk_bytes()];
-        limits.into_iter().flatten().min().unwrap_or(u64::MAX)
+        is_only_call
+            || u64::try_from(self.member.quota()).ok().is_none_or(|quota| kept.bytes <= quota)
+                && store.free_disk_bytes().is_none_or(|free| kept.disk_bytes <= free)
     }
 
     async fn send_snapshot(
