@@ -8,7 +8,7 @@ use crate::shared::{Pin, Shared, StateReplaced};
 use crate::store::StoreState;
 use crate::store::arena::{FrozenArena, Location};
 use crate::store::record::Record;
-use crate::store::value::{Value, ValueBuffer};
+use crate::store::value::ValueBuffer;
 use parking_lot::RwLockReadGuard;
 use std::ops::ControlFlow;
 use std::sync::{Arc, LazyLock};
@@ -107,20 +107,14 @@ impl FrozenVersions {
     /// requests at once.
     pub(crate) fn load(&mut self, out: &mut ValueBuffer) -> Result<(), StateReplaced> {
         if !out.load_if_cached() && self.prefetched <= self.encoded {
-            let (mut evicted, mut bytes) = (Vec::new(), 0);
+            let mut ahead = ValueBuffer::default();
             let visited = self.visit_next(STEP_VERSIONS, |record, _| {
-                if let Some(Value::Evicted { stored, offset, length }) = record.value {
-                    evicted.push((Arc::clone(stored), offset..offset + length));
-                    bytes += length;
-                }
-                bytes < PREFETCH_BYTES
+                ahead.push(record.value.unwrap_or_default());
+                ahead.len() < PREFETCH_BYTES
             })?;
             self.prefetched = self.encoded + visited;
-
             out.prefetch();
-            for (stored, range) in evicted {
-                stored.prefetch(range);
-            }
+            ahead.prefetch();
         }
         out.load();
         Ok(())

@@ -140,24 +140,20 @@ impl ValueBuffer {
     }
 
     /// Lets the storage begin to read the evicted values.
-    pub(crate) fn prefetch(&self) {
-        self.missing.iter().for_each(|it| it.stored.prefetch(it.range.clone()));
+    pub(crate) fn prefetch(&mut self) {
+        for (run, range) in neighbours(&mut self.missing) {
+            run[0].stored.prefetch(range);
+        }
     }
 
     fn load_with(
         &mut self,
         read: impl Fn(&dyn StoredValues, Range<usize>) -> Option<Vec<u8>>,
     ) -> bool {
-        self.missing.sort_unstable_by_key(|it| (Arc::as_ptr(&it.stored).addr(), it.range.start));
-        let are_neighbours = |one: &Missing, next: &Missing| {
-            Arc::ptr_eq(&one.stored, &next.stored)
-                && next.range.start <= one.range.end + GAP_BYTES_MAX
-        };
         // A read that would wait makes the kernel fetch its value. So the others are tried too, and
         // the disk works on all of them at once.
         let mut left = Vec::new();
-        for run in self.missing.chunk_by(are_neighbours) {
-            let (from, until) = (run[0].range.start, run[run.len() - 1].range.end);
+        for (run, Range { start: from, end: until }) in neighbours(&mut self.missing) {
             let Some(bytes) = read(&*run[0].stored, from..until) else {
                 left.extend_from_slice(run);
                 continue;
@@ -170,4 +166,13 @@ impl ValueBuffer {
         self.missing = left;
         self.missing.is_empty()
     }
+}
+
+/// The groups of values that share a read, each with the range of that read.
+fn neighbours(missing: &mut [Missing]) -> impl Iterator<Item = (&[Missing], Range<usize>)> {
+    missing.sort_unstable_by_key(|it| (Arc::as_ptr(&it.stored).addr(), it.range.start));
+    let runs = missing.chunk_by(|one, next| {
+        Arc::ptr_eq(&one.stored, &next.stored) && next.range.start <= one.range.end + GAP_BYTES_MAX
+    });
+    runs.map(|run| (run, run[0].range.start..run[run.len() - 1].range.end))
 }
