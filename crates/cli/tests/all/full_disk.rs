@@ -184,7 +184,7 @@ fn downloads_that_hang_fail_no_write_and_end_only_if_there_are_several() {
         let mut rest = String::new();
         download.read_to_string(&mut rest).expect("the response ends");
         let last_line = rest.lines().rfind(|line| line.starts_with('{')).expect("it has messages");
-        let has_failed = last_line.contains("no space for the revisions");
+        let has_failed = last_line.contains("several downloads kept more");
         assert!(has_failed || rest.len() > 50_000_000, "{last_line:.200}");
         !has_failed
     };

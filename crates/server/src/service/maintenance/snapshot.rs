@@ -26,10 +26,15 @@ const BLOB_BYTES: usize = 32 << 10;
 /// How often to check the size of the compacted versions that are kept.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-const NEEDS_SPACE: Status = Status::new(
+const DISK_IS_FULL: Status = Status::new(
     Code::Unavailable,
-    "driftless: the snapshot was not completed: the member has no space for the revisions that \
-     were compacted meanwhile: download it again, or from a member with more disk space or quota",
+    "driftless: the snapshot was not completed: the member's disk is nearly full, and the download \
+     kept compacted values there: download it again",
+);
+const TOO_MANY_DOWNLOADS: Status = Status::new(
+    Code::Unavailable,
+    "driftless: the snapshot was not completed: several downloads kept more compacted values than \
+     the member's quota or disk allows: download one snapshot at a time",
 );
 
 impl<B: Backend> Maintenance<B> {
@@ -46,28 +51,33 @@ impl<B: Backend> Maintenance<B> {
         self.member.wait_until_complete(call).await?;
         let keeps_too_much = async {
             let _is_oldest = Arc::clone(&self.downloads).lock_owned().await;
-            sleep(CHECK_INTERVAL).await;
-            while self.has_space_for_snapshots(store) {
+            loop {
                 sleep(CHECK_INTERVAL).await;
+                if let Err(status) = self.check_space_for_snapshots(store) {
+                    log::warn!("{}", status.message.trim_start_matches("driftless: "));
+                    return status;
+                }
             }
-            log::warn!("{}", NEEDS_SPACE.message.trim_start_matches("driftless: "));
         };
         tokio::select! {
             sent = self.send_snapshot(store, responses, budget) => sent,
-            () = keeps_too_much => Err(NEEDS_SPACE),
+            status = keeps_too_much => Err(status),
         }
     }
 
     /// Several snapshots can keep any number of copies. Their keys are in memory, so the disk is not the only limit.
-    fn has_space_for_snapshots(&self, store: &Reader) -> bool {
+    fn check_space_for_snapshots(&self, store: &Reader) -> Result<(), Status> {
         let kept = store.kept();
         if kept.disk_bytes > 0 && self.member.backend().status().low_space {
-            return false;
+            return Err(DISK_IS_FULL);
         }
+
         let is_only_call = Arc::strong_count(&self.downloads) == 2;
-        is_only_call
-            || u64::try_from(self.member.quota()).ok().is_none_or(|quota| kept.bytes <= quota)
+        let fits = || {
+            u64::try_from(self.member.quota()).ok().is_none_or(|quota| kept.bytes <= quota)
                 && store.free_disk_bytes().is_none_or(|free| kept.disk_bytes <= free)
+        };
+        if is_only_call || fits() { Ok(()) } else { Err(TOO_MANY_DOWNLOADS) }
     }
 
     async fn send_snapshot(
