@@ -10,6 +10,7 @@ use crate::store::arena::{FrozenArena, Location};
 use crate::store::record::Record;
 use crate::store::value::ValueBuffer;
 use parking_lot::RwLockReadGuard;
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::{Arc, LazyLock};
 
@@ -173,8 +174,12 @@ impl Listing {
         self.add_log(&mut locations)?;
         locations.shrink_to_fit();
 
-        let state = self.lock()?;
-        let arena = self.shared.freeze_arena(&state);
+        // Other segments may have compacted history that is not removed yet.
+        let mut segments = BTreeSet::new();
+        for neighbours in locations.chunk_by(|one, next| one.segment() == next.segment()) {
+            segments.insert(neighbours[0].segment());
+        }
+        let arena = self.shared.register(self.lock()?.versioned.arena.freeze(&segments));
         Ok(List { locations, settled, arena })
     }
 

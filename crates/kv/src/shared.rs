@@ -151,9 +151,9 @@ impl Shared {
         }
     }
 
-    /// Freezes the arena. It counts in [`Self::kept`] until it is dropped.
-    pub(crate) fn freeze_arena(&self, state: &StoreState) -> Arc<FrozenArena> {
-        let frozen = Arc::new(state.versioned.arena.freeze());
+    /// Lets a frozen arena count in [`Self::kept`] until it is dropped.
+    pub(crate) fn register(&self, frozen: FrozenArena) -> Arc<FrozenArena> {
+        let frozen = Arc::new(frozen);
         let mut all = self.frozen_arenas.lock();
         all.retain(|it| it.strong_count() > 0);
         all.push(Arc::downgrade(&frozen));

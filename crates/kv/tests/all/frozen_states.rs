@@ -130,6 +130,20 @@ fn a_reader_is_known_to_keep_evicted_values_and_a_replaced_state() {
 }
 
 #[test]
+fn a_reader_that_begins_right_after_a_compaction_does_not_keep_that_history() {
+    let (mut store, _) = evicting(4096, 0);
+    let revision = fill(&mut store, (0..1000).cycle().take(5000));
+    transfer_all(&store);
+    do_compact(&mut store, revision).unwrap();
+
+    let reader = store.reader();
+    let mut history = reader.history();
+    read_step(&mut history, &mut Vec::new());
+    while reader.sweep() | reader.transfer_values() {}
+    assert!(reader.kept().disk_bytes < 4096, "{:?}", reader.kept());
+}
+
+#[test]
 fn values_that_are_not_cached_are_requested_in_advance() {
     let (mut store, disk) = evicting(4096, 0);
     let (mut saved, mut random) = (save(&mut store), Random(1));

@@ -2,16 +2,13 @@
 //!
 //! Nothing large is copied. A frozen segment shares the values, and reads the heads from the arena until that releases them.
 
-use super::segment::{Segment, Sums};
+use super::segment::{ReleasedHeads, Segment, Sums};
 use super::trailer::Trailer;
 use super::{Arena, Location, page_bytes};
 use crate::store::record::Record;
 use crate::store::value::Values;
-use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
-
-/// The heads of a segment, once the arena has released it.
-pub(super) type ReleasedHeads = Arc<OnceLock<Vec<u8>>>;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 pub(crate) struct FrozenArena {
     /// By their numbers in the arena at that moment.
@@ -34,9 +31,10 @@ pub struct Kept {
 }
 
 impl Arena {
-    pub(crate) fn freeze(&self) -> FrozenArena {
-        let segments = self.segments.iter().map(|segment| {
-            let segment = segment.as_ref().filter(|it| it.live > 0)?;
+    /// Freezes the segments with these numbers.
+    pub(crate) fn freeze(&self, numbers: &BTreeSet<u32>) -> FrozenArena {
+        let segments = self.segments.iter().zip(0..).map(|(segment, number)| {
+            let segment = segment.as_ref().filter(|_| numbers.contains(&number))?;
             let is_evicted = matches!(segment.values, Values::Evicted(_));
             let pages = segment.extent.as_ref().filter(|_| is_evicted).map(|it| it.kept_pages());
             let stored = pages.unwrap_or(0) * page_bytes(self.segment_bytes);
@@ -76,7 +74,7 @@ impl FrozenArena {
     /// The record that was readable at a location when `arena` was frozen, and the hash of its value.
     pub(crate) fn record<'a>(&'a self, arena: &'a Arena, location: Location) -> (Record<'a>, u32) {
         let number = location.segment();
-        let segment = self.segments[number as usize].as_ref().expect("it had a readable record");
+        let segment = self.segments[number as usize].as_ref().expect("its segment is frozen");
         let heads = segment.heads.get().unwrap_or_else(|| &arena.segment(number).heads);
         let head = &heads[location.offset()..];
 

@@ -1,12 +1,11 @@
 //! One segment of the arena, and the space that it takes.
 
 use super::Kind;
-use super::frozen::ReleasedHeads;
 use super::page_uses::PageUses;
 use super::trailer::{TRAILER_BYTES, Trailer};
 use crate::store::value::Values;
 use crate::value_file::Extent;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// A segment is evacuated if it takes this many times the space of its readable records. So an evacuation writes at most
 /// as much as it frees.
@@ -14,6 +13,8 @@ const SPACE_FACTOR: usize = 2;
 /// Obsolete heads stay in memory, and obsolete values in the pages that they share with others. So a segment is also
 /// evacuated if it had this many times its readable records.
 const SIZE_FACTOR: usize = 4;
+
+pub(super) type ReleasedHeads = Arc<OnceLock<Vec<u8>>>;
 
 pub(super) struct Segment {
     pub(super) heads: Vec<u8>,
