@@ -162,7 +162,7 @@ fn a_leader_with_a_full_disk_transfers_its_leadership() {
 fn downloads_that_hang_fail_no_write_and_end_only_if_there_are_several() {
     let mut cluster = Cluster::of(1);
     let Some(_disk) = SmallDisk::mount(&cluster, "n1", 600) else { return };
-    cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &["--value-cache-bytes=1000000"]);
     cluster.expect_ready("n1");
     let overwrite_50_mb = || {
         for key in 0..50 {
