@@ -195,6 +195,8 @@ async fn slow_snapshots_fail_no_write_and_the_oldest_ends_when_they_keep_too_muc
         for key in (0..8).cycle().take(8 * times) {
             server.compact(server.put(&format!("k{key}"), &"v".repeat(MIB)).await).await;
         }
+        let is_removed = || server.backend.reader().size().total_bytes < 9 * MIB as u64;
+        wait_until("only the snapshots keep the history", is_removed).await;
         sleep(Duration::from_millis(500)).await;
         snapshot
     };
