@@ -26,7 +26,7 @@ pub(crate) enum Order {
     Revision,
 }
 
-/// What follows the head of each version.
+/// The bytes that follow the head of each encoded version.
 #[derive(Clone, Copy)]
 pub(crate) enum Content {
     Value,
@@ -159,6 +159,7 @@ struct Listing {
 
 impl Listing {
     fn run(self, order: Order) -> Listed {
+        // An evacuation between two steps would move records that are listed already.
         let _keeps_locations = self.shared.pin_locations(&self.lock()?, i64::MAX);
         let mut locations = Vec::new();
         match order {

@@ -338,7 +338,7 @@ impl Reader {
         }
     }
 
-    /// What only snapshots and backups keep.
+    /// The size of the data that only snapshots and backups keep.
     pub fn kept(&self) -> Kept {
         self.shared.kept(&self.shared.state.read())
     }

@@ -160,7 +160,7 @@ impl Shared {
         frozen
     }
 
-    /// What only frozen arenas keep.
+    /// The size of the data that only frozen arenas keep.
     pub(crate) fn kept(&self, state: &StoreState) -> Kept {
         let frozen: Vec<_> = self.frozen_arenas.lock().iter().filter_map(Weak::upgrade).collect();
         state.versioned.arena.kept_by(&frozen)

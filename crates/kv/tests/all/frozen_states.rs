@@ -7,6 +7,7 @@ use crate::support::{do_compact, do_delete, do_put, snapshot};
 use driftless_kv::{History, Kept, Store};
 use driftless_machine::{CheckpointFiles, StateMachine};
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 const KEYS: u64 = 1500;
 
@@ -85,6 +86,26 @@ fn slow_readers_get_their_state_and_keep_no_later_history() {
         drop((history, copy));
         assert_eq!(reader.kept(), Kept::default());
     }
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the pause spreads the moves over several snapshots")]
+fn a_snapshot_is_complete_while_another_thread_moves_its_records() {
+    let (mut store, mut random) = (Store::with_segment_bytes(4096), Random(1));
+    let revision = fill(&mut store, (0..30_000).map(|_| random.below(5000) as usize));
+    do_compact(&mut store, revision).unwrap();
+    let (reader, expected) = (store.reader(), snapshot(&mut store, 1 << 20));
+
+    std::thread::scope(|scope| {
+        let sweeping = scope.spawn(|| {
+            while reader.try_sweep() != Some(false) || reader.is_evacuating() {
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        });
+        while !sweeping.is_finished() {
+            assert!(snapshot(&mut store, 1 << 20) == expected);
+        }
+    });
 }
 
 /// Otherwise a member would need the space for two copies while it sends one.

@@ -21,7 +21,7 @@ struct FrozenSegment {
     sums: Sums,
 }
 
-/// What only snapshots and backups keep. Each of them keeps at most the store at its start.
+/// The size of the data that only snapshots and backups keep. Each of them keeps at most the store at its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Kept {
     /// The size of the compacted versions, and of the values that stay in memory although they were evicted.
@@ -45,7 +45,7 @@ impl Arena {
         FrozenArena { segments: segments.collect() }
     }
 
-    /// What the `frozen` arenas keep, and this one does not need any more. What they share counts once.
+    /// The size of the data that the `frozen` arenas keep, and this one does not need any more. Shared data counts once.
     pub(crate) fn kept_by(&self, frozen: &[Arc<FrozenArena>]) -> Kept {
         // A segment only loses values, so its largest version contains the others.
         let mut largest = BTreeMap::<_, Sums>::new();
