@@ -104,7 +104,7 @@ spec:
                   app.kubernetes.io/name: driftless
       containers:
         - name: driftless
-          image: driftless:0.2.0
+          image: driftless:0.3.0
           args: [serve]
           env:
             - name: ETCD_NAME
@@ -260,7 +260,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: backup
-          image: driftless:0.2.0
+          image: driftless:0.3.0
           args: [backup, run, /backup/data, --keep=7d]
           env:
             - name: DRIFTLESS_ENDPOINTS

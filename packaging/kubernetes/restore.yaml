@@ -31,7 +31,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: restore
-          image: driftless:0.2.0
+          image: driftless:0.3.0
           args: [ARGUMENTS]
           securityContext:
             allowPrivilegeEscalation: false

@@ -27,6 +27,7 @@ edition.workspace = true
 
 [dependencies]
 driftless = { workspace = true, features = ["tls"] }
+driftless-sqlite.workspace = true
 parking_lot.workspace = true
 serde.workspace = true
 tempfile.workspace = true

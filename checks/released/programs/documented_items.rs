@@ -8,6 +8,7 @@ use driftless::{
     Handle, Host, LocalCluster, LocalHosts, NodeId, NodeOptions, Notice, Queries, RequestError,
     Tls, TlsOptions, Typed, raft,
 };
+use driftless_sqlite::{Sql, SqlApp, SqlEvents, SqlQueries, Sqlite, rusqlite};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -17,14 +18,25 @@ fn application<A: Queries + Clone>(app: &mut A, context: &Context<A>, query: A::
 where
     A::Command: Clone,
 {
-    let _ = (A::after_restore, A::check, context.timer());
+    let _ = (A::after_restore, A::check, A::DROPPED_FIELDS, context.timer());
     let _ = |time: AgreedTime| app.query_at(query, time);
     let _ = Typed::<A>::new().with_frozen_copies();
 }
 
 fn machine_on_bytes<M: StateMachine>(machine: fn(GroupId, NodeId) -> M) {
-    let _ = (M::frees_space, M::state_to_compare);
+    let _ = (M::frees_space, M::state_to_compare, M::reply_digests, M::snapshot_bytes);
+    let _ = (M::failure, M::sync_job, M::try_apply, M::use_directory);
     let _ = Groups::new().bytes(1..10, machine);
+}
+
+fn in_sqlite<D: SqlEvents + SqlQueries>(
+    sql: &Sql,
+    context: &mut driftless_sqlite::Context<D>,
+    event: &D::Event,
+) -> driftless_sqlite::Result<Vec<rusqlite::types::Value>> {
+    context.emit("topic", event);
+    let _ = (<D as SqlApp>::frees_space, sql.version(), Typed::<Sqlite<D>>::with_queries());
+    Ok(sql.query_all("SELECT 1", [], |row| row.get(0))?)
 }
 
 async fn options<A: App>(builder: Builder<Typed<A>>, time: Duration) -> Outcome {
@@ -49,6 +61,7 @@ async fn options<A: App>(builder: Builder<Typed<A>>, time: Duration) -> Outcome 
     options.raft.snapshots_from_followers = true;
 
     let builder = builder.options(options).tls(tls).listen_for_clients(port).join().witness();
+    let builder = builder.allow_joins().readmit_lost_disks().compare_every(time);
     let builder = builder.apply_bytes_max(1).cache_bytes_max(1).pending_bytes_max(1);
     let builder = builder.retained_entries(1).snapshot_every_bytes(1);
     builder.heartbeat_interval(time).quiesce_after(time).start()?.stop().await;
@@ -65,6 +78,8 @@ async fn member<A: App>(handle: Handle<Typed<A>>, id: NodeId, deadline: Instant)
     handle.update_address(id, "a:1", deadline).await?;
     let _ = (handle.followers(), handle.prometheus(), handle.reader().time());
     let _ = (handle.watch_comparison(), handle.watch_members());
+    handle.choose_state().await?;
+    handle.stop_gracefully(Duration::ZERO).await;
     handle.stop().await;
     driftless::recover("directory")?;
     Ok(())
@@ -99,13 +114,14 @@ async fn tests<A: App>(cluster: LocalCluster<Typed<A>>, hosts: LocalHosts, id: N
 }
 
 fn errors(call: CallError, request: RequestError, group: GroupError, notice: Notice<()>) {
-    use CallError::{DiskFull, Expired, Invalid, NotAgreed, Refused};
+    use CallError::{DiskFull, Expired, Failed, Invalid, NotAgreed, Refused};
     use CallError::{ReplyLost, TooLarge, TooManySessions};
-    use RequestError::{Busy, Corrupt, NoHandler, NoLeader};
+    use RequestError::{Busy, Corrupt, NoHandler, NoLeader, ReplayMismatch, Undecided};
 
     let _ = matches!(call, DiskFull { .. } | Expired { .. } | Invalid { .. } | NotAgreed { .. });
     let _ = matches!(call, Refused { .. } | ReplyLost { .. } | TooLarge { .. });
-    let _ = matches!(call, TooManySessions { .. });
+    let _ = matches!(call, Failed { .. } | TooManySessions { .. });
+    let _ = matches!(request, ReplayMismatch { .. } | Undecided { .. });
     let _ = matches!(request, Busy { .. } | Corrupt { .. } | NoHandler { .. } | NoLeader { .. });
     let _ = request.may_be_done();
     let _ = matches!(group, GroupError::Elsewhere { .. });

@@ -25,8 +25,6 @@ const MEMBERS: [(&str, u16, u16); 4] =
 const LEARNER: &str = "d";
 /// From then on, no member can go back to the release.
 const AGREED: &str = "all members support version";
-/// The releases with the protocol version of this one. Their members have already agreed on it.
-const SAME_VERSION: [&str; 5] = ["fe0b28bd", "576e2bc1", "854875d8", "9e371ddb", "44e09251"];
 
 fn unpacked(release: &str) -> TempDir {
     let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../checks/released").join(release);
@@ -92,6 +90,7 @@ fn data_of_each_release_can_be_opened() {
     check_release("854875d8", &["--user", "root:root-password"]);
     check_release("9e371ddb", &["--user", "root:root-password"]);
     check_release("44e09251", &["--user", "root:root-password"]);
+    check_release("7efe1abc", &["--user", "root:root-password"]);
 }
 
 fn check_release(release: &str, user: &[&str]) {
@@ -145,7 +144,7 @@ fn check_release(release: &str, user: &[&str]) {
     let stored = all[0].json(&as_user(&["put", "after", "the upgrade"]));
     assert_eq!(stored["revision"].as_i64(), revision.map(|revision| revision + 1));
     for process in &mut running {
-        if !SAME_VERSION.contains(&release) && !process.output.join("\n").contains(AGREED) {
+        if !process.output.join("\n").contains(AGREED) {
             process.expect(AGREED);
         }
     }
@@ -168,7 +167,9 @@ fn check_release(release: &str, user: &[&str]) {
 /// The last moment of each backup has the keys that the clients have read, and the leases.
 #[test]
 fn the_backups_beside_the_data_of_releases_are_restored() {
-    for release in ["c6999dd3", "fe0b28bd", "576e2bc1", "854875d8", "9e371ddb", "44e09251"] {
+    for release in
+        ["c6999dd3", "fe0b28bd", "576e2bc1", "854875d8", "9e371ddb", "44e09251", "7efe1abc"]
+    {
         let (home, mut cluster) = (unpacked(release), Cluster::of(1));
         let (backup, directory) = (home.path().join("backup"), cluster.data_dir("n1"));
         let [backup, directory] = [&backup, &directory].map(|it| it.to_str().expect("UTF-8"));

@@ -4,6 +4,7 @@
 mod commands;
 mod files;
 mod migrations;
+mod released;
 mod simulated;
 mod small_disk;
 mod support;

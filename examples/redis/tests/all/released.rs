@@ -17,6 +17,7 @@ fn the_directories_of_each_release_can_be_opened() {
     check_release("854875d8", ["RPUSH list e", ":4"], ["RPOP list", "$e"]);
     check_release("9e371ddb", ["RPUSH list e", ":4"], ["RPOP list", "$e"]);
     check_release("44e09251", ["RPUSH list e", ":4"], ["RPOP list", "$e"]);
+    check_release("7efe1abc", ["RPUSH list e", ":4"], ["RPOP list", "$e"]);
 }
 
 /// `write` and `undo` are commands with their replies. `undo` restores the recorded state.

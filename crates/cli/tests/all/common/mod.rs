@@ -105,7 +105,7 @@ pub(crate) fn has_etcd() -> bool {
 
 /// The program of the last release. If it is missing, the test is reported as skipped.
 pub(crate) fn last_release() -> Option<String> {
-    let release = Path::new(DRIFTLESS).with_file_name("../upgrade/driftless-44e09251");
+    let release = Path::new(DRIFTLESS).with_file_name("../upgrade/driftless-7efe1abc");
     if !release.exists() {
         report_skipped("the last release is missing: `cargo xtask upgrade` builds it");
         return None;

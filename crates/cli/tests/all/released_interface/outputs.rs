@@ -92,19 +92,12 @@ fn backups(session: &mut Session<'_>) {
     session.run("snapshot status snapshot.db");
     session.run("snapshot restore snapshot.db --data-dir from-snapshot");
     session.run("import snapshot.db --data-dir imported");
-    // 0.1.3 cannot replace the data of a member.
-    if session.has("data undo") {
-        session.run("snapshot restore snapshot.db --data-dir from-snapshot --replace label");
-        session.run("backup restore backup --data-dir from-backup --replace label");
-    }
+    session.run("snapshot restore snapshot.db --data-dir from-snapshot --replace label");
+    session.run("backup restore backup --data-dir from-backup --replace label");
 }
 
 /// The backup adds the times of changes.
 fn past_and_usage(session: &mut Session<'_>) {
-    // 0.1.7 does not have these commands.
-    if !session.has("revert") {
-        return;
-    }
     session.run("put BINARY BINARY");
     let revision = session.run("put deleted value")["revision"].clone();
     session.run("usage");
@@ -195,14 +188,9 @@ fn members(session: &mut Session<'_>) {
     }
     session.run_when_ready(&format!("member update n3 --peer-urls {n3}"));
     let added = session.run(&format!("member add n4 --learner --peer-urls {n4}"));
-    let mut id = added["member"]["id"].as_str().unwrap().to_owned();
-    // 0.1.3 does not have this command.
-    if session.has("member replace") {
-        session
-            .run_when_ready(&format!("member replace n4 --learner --old-id {id} --peer-urls {n4}"));
-        "n4".clone_into(&mut id);
-    }
-    session.run_when_ready(&format!("member remove {id}"));
+    let id = added["member"]["id"].as_str().unwrap();
+    session.run_when_ready(&format!("member replace n4 --learner --old-id {id} --peer-urls {n4}"));
+    session.run_when_ready("member remove n4");
     session.run("member list");
     session.run("members");
     session.run_when_ready("move-leader n2");

@@ -148,7 +148,7 @@ impl Session<'_> {
     }
 
     /// Whether the program has this command.
-    pub(super) fn has(&self, command: &str) -> bool {
+    fn has(&self, command: &str) -> bool {
         self.record.seen.contains(&format!("command {command}"))
     }
 }

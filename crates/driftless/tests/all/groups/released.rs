@@ -13,8 +13,8 @@ use std::time::Duration;
 use std::{env, process, thread};
 use tempfile::TempDir;
 
-const RELEASES: [&str; 4] = ["576e2bc1", "854875d8", "9e371ddb", "44e09251"];
-const RELEASES_WITH_BACKUP: [&str; 3] = ["854875d8", "9e371ddb", "44e09251"];
+const RELEASES: [&str; 5] = ["576e2bc1", "854875d8", "9e371ddb", "44e09251", "7efe1abc"];
+const RELEASES_WITH_BACKUP: [&str; 4] = ["854875d8", "9e371ddb", "44e09251", "7efe1abc"];
 /// The name of the cluster and its peer ports, which the logs contain.
 const CLUSTER: &str = "inventory";
 const PEER_PORTS: [u16; 3] = [41101, 41102, 41103];

@@ -17,7 +17,8 @@ use tempfile::TempDir;
 
 type Member = Running<Typed<Jobs>>;
 
-const RELEASES: [&str; 5] = ["c6999dd3", "fe0b28bd", "854875d8", "9e371ddb", "44e09251"];
+const RELEASES: [&str; 6] =
+    ["c6999dd3", "fe0b28bd", "854875d8", "9e371ddb", "44e09251", "7efe1abc"];
 /// The name of the cluster and its peer ports, which the logs contain.
 const CLUSTER: &str = "released-jobs";
 const PEER_PORTS: [u16; 3] = [29901, 29902, 29903];
