@@ -31,10 +31,6 @@ use driftless_raft::{
 };
 use std::collections::BTreeMap;
 
-/// The longest frame that members of the first release accept. Longer frames are sent once the
-/// cluster has agreed on a newer version.
-pub const FIRST_FRAME_BYTES_MAX: usize = 16 << 20;
-
 /// Why bytes are not a valid frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -218,8 +214,7 @@ pub enum PeerFrame {
         /// The lowest index that the snapshot must cover.
         least: Index,
     },
-    /// Requests of the sender's application to the application on the leader. Sent only to
-    /// members that support [`Version::LEADER_REQUESTS`](crate::Version::LEADER_REQUESTS).
+    /// Requests of the sender's application to the application on the leader.
     LeaderRequests {
         /// The number and the payload of each request.
         requests: Vec<(u64, Bytes)>,

@@ -1,8 +1,7 @@
 //! Requests of applications to the application on the leader, and the replies to them.
 //!
 //! Each frame contains everything that one member has for another at that moment. The numbers are
-//! chosen by the member that asks. Members support these frames since
-//! [`Version::LEADER_REQUESTS`](crate::Version::LEADER_REQUESTS).
+//! chosen by the member that asks.
 
 use crate::frame_parts::Parts;
 use crate::wire::{DecodeError, Reader};

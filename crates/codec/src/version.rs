@@ -22,14 +22,17 @@ impl Version {
     pub const FIRST: Self = Self(0);
     /// The second release: members announce their versions and agree on one.
     pub const AGREEMENT: Self = Self(1);
-    /// Applications can send requests to the application on the leader.
-    pub const LEADER_REQUESTS: Self = Self(2);
     /// Members compare their states, with entries of kind `Noop` that have a payload.
     pub const COMPARISON: Self = Self(3);
     /// Typed state machines store `Some(None)`, end idle sessions, and compare their whole encoding.
     pub const EXACT_VALUES: Self = Self(4);
+    /// All replicated behaviour that release 0.3.0 has added: a copied state counts once in a comparison, a transaction
+    /// that is too large writes nothing, and a request ID belongs to one command.
+    pub const RELEASE_0_3: Self = Self(5);
     /// The newest that this program supports.
-    pub const NEWEST: Self = Self::EXACT_VALUES;
+    pub const NEWEST: Self = Self::RELEASE_0_3;
+    /// This program keeps no link to a member that supports less. It still applies the logs of all versions.
+    pub const OLDEST_PEER: Self = Self::EXACT_VALUES;
 }
 
 impl fmt::Display for Version {

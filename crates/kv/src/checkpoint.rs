@@ -16,9 +16,6 @@ use parking_lot::{Mutex, RwLockReadGuard, RwLockWriteGuard};
 use std::io;
 use std::sync::Arc;
 
-/// The version of the store from which members write checkpoints.
-pub(crate) const CHECKPOINT_VERSION: u32 = 5;
-
 /// How many records are checked for removal under the lock at once.
 const SWEEP_RECORDS: usize = 500;
 

@@ -4,7 +4,7 @@
 //! The values go to free pages of the value file, and the state of the store stays as it is. Settled and log blocks
 //! become segment blocks, and all others are copied. The load of the checkpoint checks their content.
 
-use crate::checkpoint::{CHECKPOINT_VERSION, Hold};
+use crate::checkpoint::Hold;
 use crate::restore::blocks::Blocks;
 use crate::snapshot::{LOG, MAGIC, SEGMENT, SETTLED, START_BYTES, put_block};
 use crate::store::arena::{Kind, NewSegment};
@@ -24,11 +24,7 @@ pub(crate) struct SnapshotConverter {
 }
 
 impl Converter for SnapshotConverter {
-    fn begin(&self, agreed: u32) -> Option<Box<dyn Conversion>> {
-        if agreed < CHECKPOINT_VERSION {
-            return None;
-        }
-
+    fn begin(&self) -> Box<dyn Conversion> {
         self.file.forget_abandoned();
         let output = Output {
             file: Arc::clone(&self.file),
@@ -38,7 +34,7 @@ impl Converter for SnapshotConverter {
             blocks: 0,
             unsynced_bytes: 0,
         };
-        Some(Box::new(SnapshotConversion { blocks: Blocks::new(), unread: Vec::new(), output }))
+        Box::new(SnapshotConversion { blocks: Blocks::new(), unread: Vec::new(), output })
     }
 }
 

@@ -16,8 +16,6 @@ pub(crate) struct Eviction {
     pub(crate) resident_bytes_max: usize,
     /// Whether the store has applied or restored anything. Until then, a checkpoint may refer to any page of the file.
     pub(crate) has_state: AtomicBool,
-    /// Whether checkpoints have replaced the snapshots.
-    pub(crate) has_checkpoints: AtomicBool,
     /// The disk space that the member keeps free for a copy of the store, since this process last froze a checkpoint.
     /// `u64::MAX` if that is unknown.
     pub(crate) copy_bytes: AtomicU64,
@@ -37,7 +35,6 @@ impl Eviction {
             file: Arc::new(ValueFile::new(storage, page_bytes(segment_bytes))),
             resident_bytes_max,
             has_state: AtomicBool::new(false),
-            has_checkpoints: AtomicBool::new(false),
             copy_bytes: AtomicU64::new(u64::MAX),
             lent_bytes: AtomicU64::new(0),
             is_in_checkpoint: AtomicBool::new(false),
@@ -68,14 +65,7 @@ impl Eviction {
 
     /// Does the I/O of a transfer. `None` if the file has no space: the values then stay in memory.
     pub(crate) fn execute(&self, transfer: &Transfer) -> Option<Moved> {
-        let file = &self.file;
-        if transfer.writes() && !self.has_checkpoints.load(Relaxed) {
-            file.collect();
-            if !file.storage.may_grow_beside_snapshots(file.used_bytes()) {
-                return None;
-            }
-        }
-        transfer.execute(file).ok()
+        transfer.execute(&self.file).ok()
     }
 
     /// Evicts values while a snapshot is loaded: the last ones, which are still in the cache of the

@@ -2,7 +2,7 @@
 
 use crate::apply::{Decoded, apply};
 use crate::auth::TokenKey;
-use crate::checkpoint::{CHECKPOINT_VERSION, Hold};
+use crate::checkpoint::Hold;
 use crate::command::Command;
 use crate::comparison::ComparedState;
 use crate::conversion::SnapshotConverter;
@@ -137,8 +137,7 @@ impl Store {
     fn note_state(&self, state: &StoreState) {
         let (arena, eviction) = (&state.versioned.arena, self.shared.eviction.get());
         eviction.inspect(|eviction| eviction.note_state());
-        let has_checkpoints = eviction.is_some_and(|it| it.has_checkpoints.load(Ordering::Relaxed));
-        let bytes = if has_checkpoints { arena.checkpoint_bytes() } else { arena.bytes().1 };
+        let bytes = if eviction.is_some() { arena.checkpoint_bytes() } else { arena.bytes().1 };
         self.saved_bytes.store(bytes as u64, Ordering::Relaxed);
     }
 
@@ -154,7 +153,7 @@ impl Store {
     }
 
     fn replace_state(&self, mut state: StoreState) {
-        let (before, clock_ms) = (self.shared.revision(), state.leases.records.clock_ms);
+        let before = self.shared.revision();
         self.note_state(&state);
         self.shared
             .eviction
@@ -175,7 +174,7 @@ impl Store {
         // Releasing a large state takes time, so do it without the lock.
         drop(old);
         self.shared.notify_revision(before);
-        self.shared.publish_leases(clock_ms);
+        self.shared.publish_leases();
     }
 
     fn apply_if_short(&self, commands: &[Bytes]) -> Option<Vec<Bytes>> {
@@ -232,13 +231,12 @@ impl Store {
         self.note_state(&state);
 
         // The revision is published under the lock. Waiting tasks are woken after it, because they take it.
-        let clock_ms = state.leases.records.clock_ms;
         let has_lease_commands = state.leases.commands != lease_commands_before;
         self.shared.publish_revision(&state);
         drop(state);
         self.shared.notify_revision(revision_before);
         if has_lease_commands {
-            self.shared.publish_leases(clock_ms);
+            self.shared.publish_leases();
         }
 
         if let Some((timer, began)) = timed {
@@ -291,12 +289,6 @@ impl StateMachine for Store {
         VERSION
     }
 
-    fn use_version(&mut self, version: u32) {
-        if let Some(eviction) = self.shared.eviction.get() {
-            eviction.has_checkpoints.store(version >= CHECKPOINT_VERSION, Ordering::Relaxed);
-        }
-    }
-
     fn frees_space(command: &Bytes) -> bool {
         Command::decode(command).is_ok_and(|command| command.frees_space())
     }
@@ -336,10 +328,6 @@ impl StateMachine for Store {
 }
 
 impl CheckpointFiles for Store {
-    fn since_version(&self) -> u32 {
-        CHECKPOINT_VERSION
-    }
-
     fn freeze(&mut self) -> Checkpoint {
         let (eviction, state) = (self.eviction(), self.shared.state.read());
         let lent_bytes = eviction.bytes_to_lend(&state, self.shared.kept(&state));
@@ -359,7 +347,6 @@ impl CheckpointFiles for Store {
 
     fn load(&mut self, file: &mut dyn std::io::Read) -> Result<Release, RestoreError> {
         let (state, hold) = load_checkpoint(file, self.shared.segment_bytes, self.eviction())?;
-        self.use_version(CHECKPOINT_VERSION);
         self.replace_state(state);
         self.eviction().copy_bytes.store(u64::MAX, Ordering::Relaxed);
         self.eviction().is_in_checkpoint.store(true, Ordering::Relaxed);

@@ -108,9 +108,9 @@ impl Shared {
         }
     }
 
-    pub(crate) fn publish_leases(&self, clock_ms: u64) {
+    pub(crate) fn publish_leases(&self) {
         for hook in self.lease_hooks.read().iter() {
-            hook(clock_ms);
+            hook();
         }
     }
 

@@ -37,9 +37,6 @@ pub trait ValueStorage: Send + Sync {
         None
     }
 
-    /// Whether the file may grow beyond `used_bytes` while snapshots contain all values. They need the disk more.
-    fn may_grow_beside_snapshots(&self, used_bytes: u64) -> bool;
-
     /// Asks the application to call [`transfer_values`](crate::Reader::transfer_values) on another
     /// thread. Must not block. Values that were read back stay in memory until commands or
     /// [`sweep`](crate::Reader::sweep) have moved them.

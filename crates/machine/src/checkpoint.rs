@@ -9,9 +9,6 @@ use std::sync::Arc;
 
 /// A state machine that can write checkpoint files.
 pub trait CheckpointFiles {
-    /// The member writes such files once all members have agreed on this version. Earlier programs cannot load them.
-    fn since_version(&self) -> u32;
-
     /// Freezes the state between two batches. This call must not wait.
     fn freeze(&mut self) -> Checkpoint;
 
@@ -27,8 +24,8 @@ pub trait CheckpointFiles {
 
 /// Converts snapshots to checkpoint files on any thread. The state does not change before such a file is loaded.
 pub trait Converter: Send + Sync {
-    /// `agreed` is the version of the state machine as of the snapshot. `None` if that version needs whole snapshots.
-    fn begin(&self, agreed: u32) -> Option<Box<dyn Conversion>>;
+    /// Begins a conversion.
+    fn begin(&self) -> Box<dyn Conversion>;
 }
 
 /// A snapshot that is being converted. If it is dropped, its data is freed.

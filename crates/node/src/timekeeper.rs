@@ -6,7 +6,7 @@
 
 use crate::retry::HOUSEKEEPING_US;
 use bytes::Bytes;
-use driftless_codec::{Entry, EntryKind, Version, Versions};
+use driftless_codec::{Entry, EntryKind, Versions};
 use driftless_machine::Tick;
 use driftless_raft::{Index, Moment, Position, Term, Time};
 use std::time::Duration;
@@ -61,10 +61,7 @@ impl Timekeeper {
 
     /// Whether there are ticks at these agreed versions. `None`: at no version.
     pub(crate) fn is_used_at(&self, agreed: Versions) -> Option<bool> {
-        // A member of a release would skip ticks. A new cluster has agreed on nothing at first.
-        let has_older_members =
-            (Version::AGREEMENT..Version::COMPARISON).contains(&agreed.protocol);
-        self.since.map(|since| since <= agreed.machine && !has_older_members)
+        self.since.map(|since| since <= agreed.machine)
     }
 
     /// A peer has sent entries.

@@ -31,7 +31,7 @@ use crate::service::{Limits, Services};
 use announce::{log_leader_changes, log_peer_addresses, log_start};
 use client_threads::ClientThreads;
 use driftless::internal::Binder;
-use driftless::{ClusterId, NodeFailure, NodeId, StopReason, Version};
+use driftless::{ClusterId, NodeFailure, NodeId, StopReason};
 use driftless_data_dir::data_dir::{DataDir, EtcdDir, PendingRenewal};
 use driftless_data_dir::value_file::ValueThread;
 use driftless_kv::Store;
@@ -218,10 +218,9 @@ async fn serve_once(
     let _ = leader_log.await;
     listeners.stop().await;
 
-    let agreed = node.handle().versions().agreed;
     drop(value_thread);
     node.stop().await;
-    data_dir.stopped(agreed.protocol < Version::COMPARISON);
+    data_dir.stopped();
     // Writes the last calls.
     drop(access_log);
     if is_last && result.is_ok() {

@@ -1,12 +1,12 @@
 //! Which commands may enter the log: those that every member can apply.
 
 use crate::backend_types::BackendTypes;
-use crate::encoding::{decode_request_marked, encode_request_marked};
+use crate::encoding::{decode_request, encode_and_decode_request};
 use crate::entry::{Entry, Origin};
 use crate::error::CallError;
 use crate::panics::refusing_panics;
 use bytes::Bytes;
-use driftless_node::codec::{Version, Versions};
+use driftless_node::codec::Versions;
 use std::time::Duration;
 
 /// How long a command waits for the members to agree on the versions that it needs.
@@ -16,7 +16,8 @@ pub const AGREEMENT_WAIT: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Admitted {
     entry: Bytes,
-    needs: Versions,
+    /// The version of the application that has added the command.
+    needs: u32,
 }
 
 /// Checks an encoded command with the code of the application.
@@ -24,28 +25,28 @@ pub fn admit<A: BackendTypes>(
     command: &[u8],
     origin: Option<Origin>,
 ) -> Result<Admitted, CallError> {
-    refusing_panics(|| check::<A>(decode_request_marked(command)?, command, origin))
+    refusing_panics(|| check::<A>(&decode_request(command)?, command, origin))
 }
 
 /// Encodes and checks a command of the member's own process.
 pub fn admit_own<A: BackendTypes>(command: &A::Command) -> Result<Admitted, CallError> {
     let mut encoded = Vec::with_capacity(128);
-    refusing_panics(|| check::<A>(encode_request_marked(command, &mut encoded)?, &encoded, None))
+    refusing_panics(|| {
+        check::<A>(&encode_and_decode_request(command, &mut encoded)?, &encoded, None)
+    })
 }
 
 fn check<A: BackendTypes>(
-    (decoded, has_marker): (A::Command, bool),
+    decoded: &A::Command,
     command: &[u8],
     origin: Option<Origin>,
 ) -> Result<Admitted, CallError> {
-    (A::RULES.check)(&decoded).map_err(CallError::Invalid)?;
+    (A::RULES.check)(decoded).map_err(CallError::Invalid)?;
     // The leader calls it when its disk is full, and cannot refuse a command for a panic then.
-    (A::RULES.frees_space)(&decoded);
-    let protocol = if has_marker { Version::EXACT_VALUES } else { Version::FIRST };
-    let needs = Versions { protocol, machine: (A::RULES.since)(&decoded) };
+    (A::RULES.frees_space)(decoded);
     Ok(Admitted {
         entry: Entry::Command { writer: A::RULES.version, origin, command }.encode(),
-        needs,
+        needs: (A::RULES.since)(decoded),
     })
 }
 
@@ -53,16 +54,9 @@ impl Admitted {
     /// The entry for the command, if the members have agreed on versions that know the command.
     /// After an error, the caller catches up with a read, and tries again for [`AGREEMENT_WAIT`].
     pub fn entry(&self, agreed: Versions) -> Result<Bytes, CallError> {
-        if self.needs.machine > agreed.machine {
-            Err(CallError::NotAgreed { needed: self.needs.machine, agreed: agreed.machine })
-        } else if self.needs.protocol > agreed.protocol {
-            Err(CallError::Invalid(
-                "it contains a value such as Some(None), which members of Driftless 0.1.2 cannot \
-                 decode: upgrade and start all members"
-                    .into(),
-            ))
-        } else {
-            Ok(self.entry.clone())
+        if self.needs > agreed.machine {
+            return Err(CallError::NotAgreed { needed: self.needs, agreed: agreed.machine });
         }
+        Ok(self.entry.clone())
     }
 }

@@ -78,7 +78,7 @@ pub enum Entry<'a> {
         timeout_us: u64,
         /// No session is opened if there are this many.
         sessions_max: u64,
-        /// Whether an idle session ends instead. All members must know this.
+        /// Whether an idle session ends instead. Only old logs have entries without it.
         makes_room: bool,
         /// Whether it is for plain calls, and may itself make room. Only with `makes_room`.
         is_plain: bool,

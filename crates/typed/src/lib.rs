@@ -62,8 +62,8 @@ pub use remote::request_id::{InvalidRequestId, RequestId};
 // For `driftless` and the simulator.
 pub use admission::{AGREEMENT_WAIT, Admitted, admit, admit_own};
 pub use encoding::{
-    Summary, decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
-    encode_checked, encode_request, encode_summarized, fingerprint, summarize,
+    Summary, decode_request, decode_strictly, decode_tolerantly, encode, encode_checked,
+    encode_request, encode_summarized, fingerprint, summarize,
 };
 pub use entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
 pub use error::{command_error, read_error, unavailable};

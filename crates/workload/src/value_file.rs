@@ -150,10 +150,6 @@ impl ValueStorage for ValueFile {
         }
     }
 
-    fn may_grow_beside_snapshots(&self, used_bytes: u64) -> bool {
-        self.disk.available().is_ok_and(|available| available >= 2 * used_bytes)
-    }
-
     fn request_transfer(&self) {}
 
     fn value_lost(&self, error: io::Error) -> ! {

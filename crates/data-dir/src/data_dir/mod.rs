@@ -9,9 +9,9 @@
 //! member/wal/          empty: installers take a directory without it for unused
 //! ```
 //!
-//! Earlier releases have their files in the data directory itself. They stay there as long as the
-//! member can go back to such a release. Meanwhile, `member/driftless` is a file that says so, and
-//! the file `upgraded` says that there must be a folder `member`. Both count the starts and stops, so
+//! Earlier releases have their files in the data directory itself. They stay there until the
+//! member first stops gracefully. Meanwhile, `member/driftless` is a file that says so, and
+//! the file `upgraded` says that there must be a folder `member`. Both count the starts, so
 //! that an older copy of that folder, which contains no data, is not taken for a restore.
 //!
 //! `inventory.rs` reads these folders, `decisions.rs` says what each command may do with them, and the other
@@ -159,7 +159,7 @@ impl DataDir {
         }
     }
 
-    /// Creates the empty folder `member/wal`. Releases up to 0.1.2 refuse the directory afterwards.
+    /// Creates the empty folder `member/wal`.
     pub fn mark_as_used(&self) -> io::Result<()> {
         create_directory(&self.at(ETCD_LOG))
     }
@@ -201,13 +201,9 @@ impl DataDir {
     }
 
     /// To be called when the node has stopped. Moves the files of an earlier release into the folder
-    /// `member`, unless the member can still go back to that release.
-    pub fn stopped(&self, can_go_back: bool) {
+    /// `member`.
+    pub fn stopped(&self) {
         if !self.has_released_layout || !self.at(UPGRADED).exists() {
-            return;
-        }
-        if can_go_back {
-            let _ = self.advance_count();
             return;
         }
         let files = self.at(FILES);

@@ -92,7 +92,7 @@ fn changes_of_the_folder_beside_the_files_of_a_release_are_refused() {
     let directory = DataDir::open(&root).unwrap();
     directory.claim().unwrap();
     let copy = fs::read(root.join(FILES)).unwrap();
-    directory.stopped(true);
+    directory.claim().unwrap();
     assert_eq!(owner(&root), Ok(OWNER));
     fs::write(root.join(FILES), copy).unwrap();
     assert_refused(&root, "MemberFolderChanged");
@@ -127,7 +127,7 @@ fn a_move_of_the_files_is_completed_after_a_crash_at_any_step() {
             .unwrap();
         }
         if steps == 0 {
-            directory.stopped(false);
+            directory.stopped();
         }
         assert_eq!(owner(root), Ok(OWNER), "after {steps} steps");
         assert!(names.iter().all(|name| root.join(FILES).join(name).exists()));

@@ -22,10 +22,6 @@ pub(crate) const VALUES: &str = "values";
 /// An empty file. It says that a read has failed, so that the next start verifies all values.
 pub(crate) const SUSPECT: &str = "values.suspect";
 
-/// While snapshots contain the values, the file of a server leaves this much disk space to the log, and twice its own
-/// size to them.
-const KEEP_FREE_BYTES: u64 = 1 << 30;
-
 /// A value file.
 pub type Values = Arc<dyn ValueStorage>;
 
@@ -103,6 +99,16 @@ impl ValueFile {
         Ok(self.file.get_or_init(|| file))
     }
 
+    /// A temporary file leaves twice its size to the output of its command, and to other programs.
+    fn check_space(&self, offset: u64) -> io::Result<()> {
+        let needed = offset.saturating_mul(2);
+        if self.kind == Kind::Temporary && self.available_bytes().is_some_and(|it| it < needed) {
+            let text = format!("less than {} MiB are free", needed >> 20);
+            return Err(io::Error::new(io::ErrorKind::StorageFull, text));
+        }
+        Ok(())
+    }
+
     /// Logs the first of several failures. A restore reports them itself.
     fn note_failure(&self, why: &dyn std::fmt::Display) {
         if !self.has_failed.swap(true, Relaxed) && self.kind != Kind::OfNewMember {
@@ -144,7 +150,8 @@ impl ValueStorage for ValueFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        let written = self.open(true).and_then(|file| file.write_all_at(bytes, offset));
+        let opened = self.check_space(offset).and_then(|()| self.open(true));
+        let written = opened.and_then(|file| file.write_all_at(bytes, offset));
         match &written {
             Ok(()) => self.has_failed.store(false, Relaxed),
             Err(error) => self.note_failure(error),
@@ -182,20 +189,6 @@ impl ValueStorage for ValueFile {
     fn available_bytes(&self) -> Option<u64> {
         let disk = rustix::fs::statvfs(&self.directory).ok().filter(|disk| disk.f_blocks > 0)?;
         Some(disk.f_bavail.saturating_mul(disk.f_frsize))
-    }
-
-    fn may_grow_beside_snapshots(&self, used_bytes: u64) -> bool {
-        if self.kind == Kind::OfNewMember {
-            return !self.has_failed.load(Relaxed);
-        }
-
-        let for_log = if self.kind == Kind::OfServer { KEEP_FREE_BYTES } else { 0 };
-        let needed = for_log + 2 * used_bytes;
-        let is_short = self.available_bytes().is_some_and(|available| available < needed);
-        if is_short {
-            self.note_failure(&format_args!("less than {} MiB are free", needed >> 20));
-        }
-        !is_short
     }
 
     fn request_transfer(&self) {

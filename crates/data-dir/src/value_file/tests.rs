@@ -42,9 +42,10 @@ fn a_temporary_file_beside_a_member_does_not_clear_its_suspicion() {
 }
 
 #[test]
-fn the_file_leaves_space_for_snapshots() {
+fn a_temporary_file_does_not_fill_its_disk() {
     let directory = tempfile::tempdir().unwrap();
     let file = temporary(directory.path());
-    assert!(file.may_grow_beside_snapshots(0));
-    assert!(!file.may_grow_beside_snapshots(1 << 60));
+    file.write_at(b"value", 0).unwrap();
+    let refused = file.write_at(b"value", file.available_bytes().unwrap());
+    assert_eq!(refused.unwrap_err().kind(), io::ErrorKind::StorageFull);
 }

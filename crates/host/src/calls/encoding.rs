@@ -157,10 +157,6 @@ fn read_facts(reader: &mut Reader) -> Result<HostFacts, DecodeError> {
         facts.problems.push(read_text(reader)?);
     }
 
-    // The facts of 0.1.7 end here.
-    if reader.remaining() == 0 {
-        return Ok(facts);
-    }
     facts.commit_zones_min = reader.u32("the number of zones for a commit")?;
     for _ in 0..reader.u32("the number of results of comparisons")? {
         let group = GroupId(reader.u64("a group")?);

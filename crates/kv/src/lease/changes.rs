@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 pub(crate) type ChangeQueue = Mutex<Vec<LeaseChange>>;
 
-/// Called with the lease clock after a change of the leases.
-pub(crate) type LeaseHook = Box<dyn Fn(u64) + Send + Sync>;
+/// Called after a change of the leases.
+pub(crate) type LeaseHook = Box<dyn Fn() + Send + Sync>;
 
 /// A lease, as replicated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -37,7 +37,6 @@
 //! that.
 
 mod changes;
-mod clock;
 mod command;
 mod lessor;
 mod pace;
@@ -48,7 +47,6 @@ pub(crate) mod table;
 pub(crate) use changes::ChangeQueue;
 pub(crate) use changes::LeaseHook;
 pub use changes::{LeaseChange, LeaseChanges, LeaseState, ManagedLeases};
-pub use clock::LeaseClock;
 pub use command::{Checkpoint, Expire, GrantId, LeaseCommand, TTL_MAX};
 pub use lessor::{Lessor, LessorOptions, NumberedCommand, Renewal};
 pub use table::LeaseCounts;

@@ -49,10 +49,10 @@ impl Reader {
         })
     }
 
-    /// Calls `hook` with the lease clock now, after each batch with lease commands, and after a
+    /// Calls `hook` now, after each batch with lease commands, and after a
     /// restored snapshot. It runs on the applying thread, so it should only notify other tasks.
     pub fn on_leases(&self, hook: LeaseHook) {
-        hook(self.lease_clock_ms());
+        hook();
         self.shared().add_lease_hook(hook);
     }
 }

@@ -105,7 +105,7 @@ impl Member {
     /// Takes a step of a transfer, which may be abandoned, or be stored without being loaded.
     fn receive(&mut self, random: &mut Random) {
         let Some((mut conversion, state, from)) = self.receiving.take() else {
-            let conversion = self.store.converter().begin(self.store.newest_version()).unwrap();
+            let conversion = self.store.converter().begin();
             self.receiving = Some((conversion, snapshot(&mut self.store, 1 << 20), 0));
             return;
         };
@@ -421,7 +421,6 @@ fn the_size_of_a_copy_excludes_the_history_that_a_follower_or_a_backup_keeps() {
 fn the_size_of_a_checkpoint_is_known_in_advance() {
     for value_bytes in [0, 10, 6000] {
         let (mut store, _) = evicting(1 << 19, 0);
-        store.use_version(store.newest_version());
         for key in 0..1000 {
             do_put(&mut store, &format!("k{key}"), &"v".repeat(value_bytes));
         }

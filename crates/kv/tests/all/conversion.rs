@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 pub fn convert(store: &Store, snapshot: &[u8], chunk_bytes: usize) -> io::Result<Saved> {
-    let mut conversion = store.converter().begin(store.newest_version()).unwrap();
+    let mut conversion = store.converter().begin();
     snapshot.chunks(chunk_bytes).try_for_each(|chunk| conversion.write(chunk))?;
     read(conversion.finish()?)
 }
@@ -43,11 +43,6 @@ fn received_values_are_written_once_and_not_read() {
 }
 
 #[test]
-fn a_snapshot_from_before_the_agreement_is_not_converted() {
-    assert!(evicting(4096, 0).0.converter().begin(4).is_none());
-}
-
-#[test]
 fn an_abandoned_conversion_is_worth_a_checkpoint_and_frees_its_pages() {
     let mut source = Store::new();
     fill(&mut source, 0..10_000);
@@ -56,7 +51,7 @@ fn an_abandoned_conversion_is_worth_a_checkpoint_and_frees_its_pages() {
     do_put(&mut store, "key", "value");
     let _own = save(&mut store);
 
-    let mut conversion = store.converter().begin(store.newest_version()).unwrap();
+    let mut conversion = store.converter().begin();
     conversion.write(&bytes[..bytes.len() - 1]).unwrap();
     store.reader().collect_free_pages();
     assert!(store.reader().needs_checkpoint(true));

@@ -2,8 +2,8 @@
 
 use driftless_kv::Command;
 use driftless_kv::lease::{
-    Checkpoint, Expire, GrantId, LeaseChange, LeaseClock, LeaseCommand, LeaseState, Lessor,
-    LessorOptions, NumberedCommand, Renewal,
+    Checkpoint, Expire, GrantId, LeaseChange, LeaseCommand, LeaseState, Lessor, LessorOptions,
+    NumberedCommand, Renewal,
 };
 use std::collections::{BTreeSet, VecDeque};
 
@@ -186,15 +186,6 @@ fn an_expiry_is_recorded_five_minutes_after_the_last_renewal() {
     let commands = run(&mut lessor, 299_000, 600_000);
     let [(599_000, record)] = &commands[..] else { panic!("{commands:?}") };
     assert_eq!(records(record), [(grant(1), Some(3_902_602))]);
-}
-
-#[test]
-fn the_estimated_clock_advances_between_checkpoints() {
-    let mut clock = LeaseClock::default();
-    clock.observe(5_000, 100);
-    // After a command that has not advanced it.
-    clock.observe(5_000, 2_100);
-    assert_eq!(clock.at(3_100), 8_000);
 }
 
 #[test]

@@ -7,13 +7,10 @@
 
 use crate::random::Random;
 use crate::support::{apply, put};
-use driftless_kv::lease::{LeaseChanges, LeaseClock, LeaseCommand, Lessor, LessorOptions, Renewal};
+use driftless_kv::lease::{LeaseChanges, LeaseCommand, Lessor, LessorOptions, Renewal};
 use driftless_kv::{Command, PutRequest, Response, Store};
 use driftless_machine::StateMachine;
-use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Real time, in microseconds.
 type Time = u64;
@@ -58,10 +55,7 @@ struct Member {
     /// Its clock: the rate in millionths, and the initial value.
     rate_ppm: u64,
     offset_ms: u64,
-    now_ms: Arc<AtomicU64>,
-    clock: Arc<Mutex<LeaseClock>>,
-    /// Whether it begins with its estimate of the lease clock, like a member of release 0.1.3.
-    estimates: bool,
+    now_ms: u64,
     suspended_until: Time,
     /// The term in which it believes to lead.
     term: Option<u64>,
@@ -113,21 +107,13 @@ struct Counts {
 impl Member {
     fn new(random: &mut Random, mistake: Option<Mistake>) -> Self {
         let drift_ppm = if mistake == Some(Mistake::ExcessiveDrift) { 50_000 } else { 1_000 };
-        let now_ms = Arc::new(AtomicU64::new(0));
-        let clock = Arc::new(Mutex::new(LeaseClock::default()));
         let store = Store::with_segment_bytes(4096);
-        store.reader().on_leases(Box::new({
-            let (now_ms, clock) = (Arc::clone(&now_ms), Arc::clone(&clock));
-            move |clock_ms| clock.lock().observe(clock_ms, now_ms.load(Ordering::Relaxed))
-        }));
         Self {
             store,
             applied: 0,
             rate_ppm: SECOND - drift_ppm + random.below(2 * drift_ppm + 1),
             offset_ms: random.below(1 << 30),
-            now_ms,
-            clock,
-            estimates: random.one_in(3),
+            now_ms: 0,
             suspended_until: 0,
             term: None,
             lessor: None,
@@ -150,7 +136,7 @@ impl Member {
             let Some(command) = self.commands.remove(&number) else { continue };
             let in_effect = reply == Ok(Response::Lessor { in_effect: true });
             self.follow_changes();
-            let now_ms = self.now_ms.load(Ordering::Relaxed);
+            let now_ms = self.now_ms;
             match (&mut self.lessor, command.number) {
                 _ if !in_effect => {
                     (self.lessor, self.term) = (None, None);
@@ -166,10 +152,7 @@ impl Member {
     fn take_over(&mut self, now_ms: u64) {
         let Some(term) = self.term else { return };
         if let Some(managed) = self.store.reader().manage_leases(term) {
-            let clock_ms =
-                if self.estimates { self.clock.lock().at(now_ms) } else { managed.clock_ms };
-            assert!(clock_ms >= managed.clock_ms);
-            let lessor = Lessor::new(term, &managed.leases, clock_ms, now_ms, self.options);
+            let lessor = Lessor::new(term, &managed.leases, managed.clock_ms, now_ms, self.options);
             // Most lessors record early, so that a run of a minute has many records.
             let lessor = if term.is_multiple_of(4) { lessor } else { lessor.recording_early() };
             self.lessor = Some((lessor, managed.changes));
@@ -177,7 +160,7 @@ impl Member {
     }
 
     fn follow_changes(&mut self) {
-        let now_ms = self.now_ms.load(Ordering::Relaxed);
+        let now_ms = self.now_ms;
         if let Some((lessor, changes)) = &mut self.lessor {
             changes.take().into_iter().for_each(|change| lessor.on_change(change, now_ms));
         }
@@ -186,7 +169,7 @@ impl Member {
     /// The next command of a member that believes to lead, and its number for the lessor.
     fn next_command(&mut self) -> Option<(Command, Option<u64>)> {
         self.follow_changes();
-        let now_ms = self.now_ms.load(Ordering::Relaxed);
+        let now_ms = self.now_ms;
         let (command, number) = match (&mut self.lessor, self.term) {
             (Some((lessor, _)), _) => {
                 let next = lessor.poll(now_ms)?;
@@ -231,7 +214,7 @@ impl World {
             if member.suspended_until > self.now {
                 continue;
             }
-            member.now_ms.store(now_ms, Ordering::Relaxed);
+            member.now_ms = now_ms;
             let lag = if random.one_in(4) { random.below(4) as usize } else { 0 };
             let until = (self.log.len() - lag.min(self.log.len())).max(member.applied);
             member.apply(own, &self.log, until);
@@ -313,7 +296,7 @@ impl World {
         held.last_request = self.now;
         let granted_at = held.granted_at;
         member.follow_changes();
-        let arrived_ms = member.now_ms.load(Ordering::Relaxed);
+        let arrived_ms = member.now_ms;
         if let Some((lessor, _)) = &mut member.lessor {
             lessor.renew(id, arrived_ms);
         }

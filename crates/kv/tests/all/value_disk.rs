@@ -114,10 +114,6 @@ impl ValueStorage for Disk {
         self.content.lock().unwrap().resize(length as usize, 0);
     }
 
-    fn may_grow_beside_snapshots(&self, _: u64) -> bool {
-        true
-    }
-
     fn request_transfer(&self) {
         self.requests.fetch_add(1, Relaxed);
     }

@@ -3,12 +3,14 @@
 //! While members run different versions of the program, they use only what all of them support.
 //! Once every member (voter, learner or witness) has announced support for a newer version, the
 //! leader writes an entry of kind `Versions`. From that entry on, all members use
-//! the new version: see `Node::agreed_version`, or `AppliedMembers::agreed` where entries are
+//! the new version: see `Node::agreed_versions`, or `AppliedMembers::agreed` where entries are
 //! applied. This is etcd's cluster version, extended to the application's state machine.
 //!
-//! A program of the first release cannot store that entry, and therefore no entry after it. So
-//! its state does not diverge, whenever it is started. The other members refuse it, with the
-//! reason.
+//! A program that lacks an agreed version stops at that entry, so its state does not diverge. The other
+//! members refuse it, with the reason.
+//!
+//! A new cluster agrees on the protocol before its first command, among the initial members that have started
+//! (`node/bootstrap.rs`).
 
 use crate::membership::ChangeContext;
 use crate::port::{Action, Report, StopReason};

@@ -6,7 +6,7 @@ use crate::envelope::SessionId;
 use crate::node::Node;
 use crate::port::{Action, Answer, Report, RequestError, SnapshotJob, StopReason};
 use crate::requests::refuse_all;
-use crate::snapshots::{CheckpointKind, Saving};
+use crate::snapshots::Saving;
 use crate::storage::ReadPurpose;
 use bytes::Bytes;
 use driftless_codec::Entry;
@@ -17,7 +17,6 @@ use std::vec::IntoIter;
 impl Node {
     /// Loads a snapshot, saves a snapshot and applies entries, as far as possible now.
     pub(super) fn advance_state_machine(&mut self, actions: &mut Vec<Action>) {
-        self.snapshots.use_version(self.agreed_versions().machine);
         if self.applier.is_busy()
             || self.snapshots.is_loading()
             || !self.lifecycle.has_started()
@@ -56,7 +55,7 @@ impl Node {
         let membership = self.raft.log_terms().membership_at(last.index).clone();
         let meta = SnapshotMeta { last, membership };
         let (sidecar, maker) = (|| self.applier.sidecar(), self.peers.incarnation());
-        let has_file = self.snapshots.checkpoint_kind() == Some(CheckpointKind::File);
+        let has_file = self.snapshots.has_checkpoint_files();
         actions.push(Action::Snapshot(match self.snapshots.begin_saving() {
             Saving::Snapshot => SnapshotJob::Save { meta, sidecar: sidecar(), maker },
             Saving::Copy => SnapshotJob::Copy { meta, sidecar: sidecar(), maker },

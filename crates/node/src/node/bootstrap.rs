@@ -6,7 +6,7 @@ use crate::peers::cluster::Lineage;
 use crate::peers::dialling::MembershipView;
 use crate::port::Action;
 use bytes::Bytes;
-use driftless_codec::{EntryKind, PeerAddress, PeerFrame};
+use driftless_codec::{EntryKind, PeerAddress, PeerFrame, Version, Versions};
 use driftless_raft::{Index, Message, Moment, NodeId, Position, Role, Time};
 
 impl Node {
@@ -103,8 +103,22 @@ impl Node {
         if self.peers.begin_publishing(moment.now) {
             let view = MembershipView::of(&self.raft, self.applier.members(), &self.options);
             let founders = self.peers.founders(view).encode();
+            if let Some(versions) = self.first_agreement() {
+                self.propose_own(moment, EntryKind::Versions, &[versions.encode()], actions);
+            }
             self.propose_own(moment, EntryKind::Founders, &[founders], actions);
         }
+    }
+
+    /// The protocol with which a new cluster begins. Its safeguards must not wait for an initial member that never starts.
+    /// The group of a host waits, because it may be created while other hosts still run the previous release.
+    fn first_agreement(&self) -> Option<Versions> {
+        if !self.sharing.is_alone() || self.agreed_versions() != Versions::default() {
+            return None;
+        }
+        let connected = self.raft.membership().iter().filter_map(|id| self.peers.versions_of(id));
+        let protocol = connected.map(|versions| versions.protocol).fold(Version::NEWEST, Ord::min);
+        Some(Versions { protocol, machine: 0 })
     }
 
     /// Whether the log names the founders in an entry that is not applied yet. The entry need not

@@ -4,12 +4,12 @@
 
 use crate::envelope::ENVELOPE_BYTES;
 use crate::node::Node;
-use crate::port::{Action, Answer, ClientRequest, MESSAGE_PAYLOAD_MAX, RequestError};
+use crate::port::{Action, Answer, ClientRequest, RequestError};
 use crate::requests::{refuse, refuse_all};
 use crate::retry::HOUSEKEEPING_US;
 use bytes::Bytes;
 use driftless_codec::frame::ForwardRefusal;
-use driftless_codec::{EntryKind, PeerFrame, Version};
+use driftless_codec::{EntryKind, PeerFrame};
 use driftless_raft::{Input, Moment, NodeId, Role, Time};
 
 /// The approximate maximum size of the commands in one forwarding frame.
@@ -94,17 +94,12 @@ impl Node {
         }
     }
 
-    /// The size of the largest command that this member accepts, and all members can receive.
+    /// The size of the largest command that this member accepts.
     pub(super) fn command_bytes_max(&self) -> usize {
         // A command that can never fit into the queue would otherwise be refused as `Busy`, and the
         // client would retry it forever.
         let may_wait = self.options.pending_bytes_max.saturating_sub(ENVELOPE_BYTES);
-        let accepted = self.options.command_bytes_max.min(may_wait);
-        if self.agreed_version() >= Version::AGREEMENT {
-            accepted
-        } else {
-            accepted.min(MESSAGE_PAYLOAD_MAX as usize)
-        }
+        self.options.command_bytes_max.min(may_wait)
     }
 
     /// Passes the waiting requests on, each kind as one batch: to the algorithm, or to the leader.

@@ -2,9 +2,8 @@
 
 use crate::node::Node;
 use crate::port::{Action, LeaderReply, LeaderRequestRefusal, ReplyTo, RequestError, RequestToken};
-use crate::requests::refuse_all;
 use bytes::Bytes;
-use driftless_codec::{PeerFrame, Version};
+use driftless_codec::PeerFrame;
 use driftless_raft::{Moment, NodeId, Role, Time};
 
 impl Node {
@@ -28,13 +27,8 @@ impl Node {
         }
         let Some(leader) = self.raft.leader() else { return };
         let leads = leader == self.raft.id();
-        if !leads {
-            let Some(versions) = self.peers.versions_of(leader) else { return };
-            if versions.protocol < Version::LEADER_REQUESTS {
-                let error = RequestError::NoHandler { leader };
-                refuse_all(self.requests.leader_requests.stop(error), actions);
-                return;
-            }
+        if !leads && !self.peers.reaches(leader) {
+            return;
         }
         let requests = self.requests.leader_requests.take(moment.now);
         if requests.is_empty() {

@@ -54,7 +54,7 @@ use crate::snapshots::Snapshots;
 use crate::snapshots::turns::Turns;
 use crate::storage::Storage;
 use crate::timekeeper::Timekeeper;
-use driftless_codec::{Version, Versions};
+use driftless_codec::Versions;
 use driftless_raft::{Input, Moment, NodeId, Note, Position, Raft, Time};
 use std::collections::BTreeMap;
 
@@ -283,16 +283,10 @@ impl Node {
         self.peers.set_machine_version(version);
     }
 
-    /// The version that all members support and use, as of the last entry that this member has
-    /// applied.
+    /// The versions that all members support and use, as of the last entry that this member has applied.
     ///
     /// All members must handle an entry in the same way. Where entries are applied, this is
-    /// decided by the version as of that entry.
-    pub(crate) fn agreed_version(&self) -> Version {
-        self.agreed_versions().protocol
-    }
-
-    /// The agreed versions of the protocol and of the state machine.
+    /// decided by the versions as of that entry.
     pub fn agreed_versions(&self) -> Versions {
         self.applier.members().agreed()
     }

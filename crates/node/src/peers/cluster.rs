@@ -200,10 +200,10 @@ impl Peers {
     ) -> LinkChange {
         actions.push(Action::Report(Report::FoundedSeparately { peer }));
         if reply.node_id == peer && self.has_displaced_member(reply, view) {
-            self.reply(link, Some(KNEW_ANOTHER_DISK), reply.version, view, actions);
+            self.reply(link, Some(KNEW_ANOTHER_DISK), view, actions);
         } else if reply.refusal.is_none() {
             // The peer has accepted this member, so it does not know yet that the bootstraps differ.
-            self.reply(link, Some(HelloRefusal::Cluster), reply.version, view, actions);
+            self.reply(link, Some(HelloRefusal::Cluster), view, actions);
         }
         self.forget_peer(peer, reply.disk, actions);
         actions.push(Action::Close { link });

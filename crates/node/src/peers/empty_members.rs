@@ -8,8 +8,8 @@ use super::cluster::{KNEW_ANOTHER_DISK, is_bootstrap_of_one};
 use super::{LinkStage, Peers};
 use crate::peers::dialling::MembershipView;
 use crate::port::{Action, StopReason};
+use driftless_codec::BootstrapId;
 use driftless_codec::frame::{Hello, HelloReply};
-use driftless_codec::{BootstrapId, Version};
 use driftless_raft::{Index, NodeId};
 
 impl Peers {
@@ -31,12 +31,9 @@ impl Peers {
     }
 
     /// Whether the sender of `reply` has no entries yet, while this member's cluster is established. It then knows of no
-    /// acknowledged write, and may belong to another deployment that has reused an address. Only the first release has
-    /// entries without a bootstrap ID.
+    /// acknowledged write, and may belong to another deployment that has reused an address.
     pub(super) fn has_no_history(&self, reply: &HelloReply) -> bool {
-        reply.version > Version::FIRST
-            && !BootstrapId(reply.founding).is_complete()
-            && self.cluster.known.founding.is_complete()
+        !BootstrapId(reply.founding).is_complete() && self.cluster.known.founding.is_complete()
     }
 
     /// Whether the sender of `reply` has bootstrapped a cluster alone, in the place of a member of this cluster.

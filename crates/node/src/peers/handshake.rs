@@ -70,6 +70,15 @@ impl Peers {
         actions: &mut Vec<Action>,
     ) -> LinkChange {
         match (self.stages.get(&link), frame) {
+            // A refusal would stop that member, and a single upgraded member would then end a whole cluster.
+            (
+                Some(_),
+                &(PeerFrame::Hello(Hello { node_id: peer, version, .. })
+                | PeerFrame::HelloReply(HelloReply { node_id: peer, version, .. })),
+            ) if version < Version::OLDEST_PEER => {
+                actions.push(Action::Report(Report::PeerIsUnsupported { peer }));
+                self.end_handshake(link, actions)
+            }
             (Some(LinkStage::HelloDue), PeerFrame::Hello(hello)) => {
                 self.on_hello(link, hello, view, actions)
             }
@@ -103,14 +112,14 @@ impl Peers {
         self.record_origin(link, view);
         let caller = hello.node_id;
         if self.is_from_earlier_cluster(hello, view) {
-            self.reply(link, Some(HelloRefusal::Cluster), hello.version, view, actions);
+            self.reply(link, Some(HelloRefusal::Cluster), view, actions);
             let change = self.end_handshake(link, actions);
             self.yield_to(caller, actions);
             return change;
         }
         if let Some(rejection) = self.check_caller(hello, view) {
             actions.extend(rejection.report.map(Action::Report));
-            self.reply(link, Some(rejection.refusal), hello.version, view, actions);
+            self.reply(link, Some(rejection.refusal), view, actions);
             if self.is_sole_founder(view) {
                 self.stages.insert(link, LinkStage::Refused);
             } else {
@@ -126,7 +135,6 @@ impl Peers {
 
         self.dialling.set_reported_address(caller, &hello.address);
         self.setups.insert(caller, hello.setup);
-        self.callers.insert(caller, hello.version);
         self.complete_handshake(link, caller, hello.disk, true, view, actions)
     }
 
@@ -180,7 +188,7 @@ impl Peers {
             if let Some(report) = report {
                 actions.push(Action::Report(report));
                 // Inform the peer. Possibly no member that it connects to can do so.
-                self.reply(link, Some(refusal), reply.version, view, actions);
+                self.reply(link, Some(refusal), view, actions);
             }
             return self.end_handshake(link, actions);
         }
@@ -259,7 +267,7 @@ impl Peers {
     ) {
         let agreed = view.applied_members.agreed().protocol;
         actions.push(Action::Report(Report::PeerIsOlder { peer, supported, agreed }));
-        let reply = HelloReply { is_too_old: true, ..self.hello_reply(None, supported, view) };
+        let reply = HelloReply { is_too_old: true, ..self.hello_reply(None, view) };
         self.write(link, &PeerFrame::HelloReply(reply), actions);
         actions.push(Action::Close { link });
         self.stages.remove(&link);
@@ -379,32 +387,28 @@ impl Peers {
             actions.push(Action::Close { link: older });
         }
         if inbound {
-            let version = self.callers.get(&peer).copied().unwrap_or_default();
-            self.reply(link, None, version, view, actions);
+            self.reply(link, None, view, actions);
             return LinkChange::Called(peer);
         }
         actions.push(Action::Report(Report::PeerReached { peer }));
         LinkChange::Reached(peer)
     }
 
-    /// Sends a reply to a peer that supports `version`.
+    /// Sends the reply to a hello.
     pub(crate) fn reply(
         &self,
         link: LinkId,
         refusal: Option<HelloRefusal>,
-        version: Version,
         view: MembershipView<'_>,
         actions: &mut Vec<Action>,
     ) {
-        let reply = PeerFrame::HelloReply(self.hello_reply(refusal, version, view));
+        let reply = PeerFrame::HelloReply(self.hello_reply(refusal, view));
         self.write(link, &reply, actions);
     }
 
-    /// The reply to a peer that supports `version`.
     pub(super) fn hello_reply(
         &self,
         refusal: Option<HelloRefusal>,
-        version: Version,
         view: MembershipView<'_>,
     ) -> HelloReply {
         HelloReply {
@@ -414,7 +418,7 @@ impl Peers {
             refusal,
             is_too_old: false,
             version: Version::NEWEST,
-            machine_version: (version >= Version::AGREEMENT).then_some(self.machine_version),
+            machine_version: Some(self.machine_version),
             founding: self.cluster.known.founding.0,
         }
     }

@@ -5,8 +5,8 @@ use super::tests::{A, B, Group, HISTORY, call, hello, is_accepted, known_peer, l
 use super::*;
 use crate::apply::applied_members::AppliedMembers;
 use crate::port::StopReason;
+use driftless_codec::BootstrapId;
 use driftless_codec::frame::{DiskOrigin, HelloRefusal, HelloReply};
-use driftless_codec::{BootstrapId, Version};
 use driftless_raft::{Index, Membership, Position, Term};
 
 #[test]
@@ -262,24 +262,23 @@ fn a_readmitted_member_stops_only_if_no_quorum_can_accept_it() {
 }
 
 fn reply_of_b() -> HelloReply {
-    links(B, 22, &[]).hello_reply(None, Version::NEWEST, Group::new().view(B))
+    links(B, 22, &[]).hello_reply(None, Group::new().view(B))
 }
 
 #[test]
 fn only_a_peer_that_may_have_entries_stops_an_established_member() {
     let empty = 1 << 32;
     let established = empty + 1;
-    for (own, founding, version, stops) in [
-        (established, established, Version::NEWEST, true),
-        (established, 0, Version::FIRST, true),
-        (empty, empty, Version::NEWEST, true),
-        (empty, established, Version::NEWEST, true),
-        (established, empty, Version::NEWEST, false),
-        (established, 0, Version::NEWEST, false),
+    for (own, founding, stops) in [
+        (established, established, true),
+        (empty, empty, true),
+        (empty, established, true),
+        (established, empty, false),
+        (established, 0, false),
     ] {
         let mut a = links(A, 11, &[]);
         a.cluster.known.founding = BootstrapId(own);
-        let reply = HelloReply { founding, version, ..reply_of_b() };
+        let reply = HelloReply { founding, ..reply_of_b() };
         let mut actions = Vec::new();
         a.refused(
             LinkId(1),

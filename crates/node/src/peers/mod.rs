@@ -19,7 +19,7 @@ use crate::peers::identities::PeerIdentities;
 use crate::peers::lookups::Search;
 use crate::port::{Action, Frame, FrameFault, LinkId, LogJob, Report};
 use driftless_codec::frame::Setup;
-use driftless_codec::{PeerFrame, Version, Versions};
+use driftless_codec::{PeerFrame, Versions};
 use driftless_log::{Identity, KnownPeer};
 use driftless_raft::{GroupId, NodeId, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -56,8 +56,6 @@ pub(crate) struct Peers {
     machine_version: u32,
     /// The newest versions that peers support, from their replies.
     versions: BTreeMap<NodeId, Versions>,
-    /// The newest version that callers support, from their hellos.
-    callers: BTreeMap<NodeId, Version>,
     group: GroupId,
     /// The peers that frames can be sent to, and since when.
     reached: BTreeMap<NodeId, Time>,
@@ -120,7 +118,6 @@ impl Peers {
             setups: BTreeMap::new(),
             machine_version: 0,
             versions: BTreeMap::new(),
-            callers: BTreeMap::new(),
             group,
             reached: BTreeMap::new(),
             due: true,

@@ -190,7 +190,7 @@ fn a_peer_with_an_outdated_address_is_connected_to_again() {
             boot_history: HISTORY,
             origin: DiskOrigin::First,
         };
-        let (version, machine_version) = (Version::FIRST, None);
+        let (version, machine_version) = (Version::NEWEST, Some(0));
         let reply = HelloReply {
             cluster_id: 9,
             node_id: B,

@@ -23,7 +23,6 @@ pub use leader_request::{LeaderReply, LeaderRequestRefusal, ReplyTo};
 pub use members::{Member, MemberChange, MemberKind, Members, StartMode};
 pub use options::NodeOptions;
 pub use report::{FrameFault, Report, Status, VersionStatus, join_refusal};
-pub(crate) use settings::MESSAGE_PAYLOAD_MAX;
 pub use settings::{SettingError, StartError, check_log_options};
 pub use stop_reason::StopReason;
 pub use waits::{Wait, Waits};

@@ -72,6 +72,11 @@ pub enum Report {
         /// The version that the members have agreed on.
         agreed: Version,
     },
+    /// The release of `peer` is too old to run beside this one. Both members keep running, without a link.
+    PeerIsUnsupported {
+        /// The peer.
+        peer: NodeId,
+    },
     /// All members support these versions, and use them from now on.
     Agreed(Versions),
     /// This leader re-admits a member that returned with another disk.
@@ -333,6 +338,11 @@ impl fmt::Display for Report {
                 f,
                 "member {peer} supports version {supported}, but the members have agreed on \
                  version {agreed}: upgrade member {peer}"
+            ),
+            Self::PeerIsUnsupported { peer } => write!(
+                f,
+                "member {peer} runs a release that cannot run beside this one: upgrade all members \
+                 to 0.2.0 first, or stop all of them and start them with this release"
             ),
             Self::Agreed(versions) => write!(
                 f,

@@ -5,7 +5,6 @@ use super::NodeOptions;
 use crate::envelope::ENVELOPE_BYTES;
 
 use driftless_codec::ADDRESS_BYTES_MAX;
-use driftless_codec::frame::FIRST_FRAME_BYTES_MAX;
 use driftless_codec::record::RECORD_BYTES_MAX;
 use driftless_raft::{Config, NodeId, Position, RestartError};
 
@@ -70,8 +69,8 @@ pub struct SettingError {
     pub reason: &'static str,
 }
 
-/// The space for data in a message that members of every release accept.
-pub(crate) const MESSAGE_PAYLOAD_MAX: u64 = (FIRST_FRAME_BYTES_MAX - (64 << 10)) as u64;
+/// The most data in a message, unless a single command is larger. With its header, the message has at most 16 MiB.
+const MESSAGE_PAYLOAD_MAX: u64 = (16 << 20) - (64 << 10);
 
 /// One day: the longest accepted wait for an election.
 const ELECTION_WAIT_US_MAX: u64 = 86_400_000_000;
@@ -93,8 +92,7 @@ fn check(rules: impl IntoIterator<Item = Rule>) -> Result<(), SettingError> {
 
 impl NodeOptions {
     /// The largest value of `command_bytes_max`. A command of this size and the reserve of the
-    /// log fit into one record. While the cluster has members of the first release, commands are
-    /// limited to slightly less than 16 MiB.
+    /// log fit into one record.
     pub const COMMAND_BYTES_LIMIT: usize = RECORD_BYTES_MAX / 2 - (64 << 10);
 
     /// Checks these settings, and names the first invalid one.

@@ -8,7 +8,7 @@ use crate::peers::Peers;
 use crate::port::{Action, LeaderReply};
 use crate::requests::byte_limit::{ByteLimit, memory_of};
 use bytes::Bytes;
-use driftless_codec::{PeerFrame, Version};
+use driftless_codec::PeerFrame;
 use driftless_raft::NodeId;
 use std::collections::BTreeMap;
 
@@ -49,20 +49,14 @@ impl LeaderReplies {
             return;
         }
         for (member, replies) in std::mem::take(&mut self.unsent) {
-            match peers.versions_of(member) {
-                Some(versions) if versions.protocol >= Version::LEADER_REQUESTS => {
-                    for frame in frames(replies) {
-                        peers.send(member, &frame, actions);
-                    }
+            // The member repeats its requests when it is connected again. But the replies may be ready before this
+            // member knows that the link from here is open.
+            if peers.reaches(member) {
+                for frame in frames(replies) {
+                    peers.send(member, &frame, actions);
                 }
-                // The member repeats its requests when it accepts the link from here. The replies may
-                // be ready before this member knows that the link is open.
-                None if peers.is_called_by(member) => {
-                    self.unsent.insert(member, replies);
-                }
-                // The member repeats its requests when it is connected again, or runs an older
-                // program now.
-                _ => {}
+            } else if peers.is_called_by(member) {
+                self.unsent.insert(member, replies);
             }
         }
     }

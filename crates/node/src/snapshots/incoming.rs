@@ -1,9 +1,7 @@
 //! A snapshot that is stored chunk by chunk.
 //!
-//! It becomes a file with the same bytes, or a checkpoint file if the members have agreed to write those. The sidecar
-//! at its start names the agreed versions, so that is decided when the sidecar is complete.
+//! It becomes a file with the same bytes, or a checkpoint file if the state machine has those.
 
-use crate::apply::restored_state::versions_in;
 use bytes::Bytes;
 use driftless_log::{Disk, SnapshotError, SnapshotWriter};
 use driftless_machine::{Checkpoint, Conversion, Converter};
@@ -70,14 +68,9 @@ impl<D: Disk> Incoming<D> {
                 let Some((sidecar, state)) = split_sidecar(bytes) else { return Ok(()) };
 
                 let sidecar = Bytes::copy_from_slice(sidecar);
-                let agreed = versions_in(&sidecar).unwrap_or_default();
-                self.stage = if let Some(mut conversion) = converter.begin(agreed.machine) {
-                    conversion.write(state).map_err(SnapshotError::Io)?;
-                    Stage::Conversion { sidecar, conversion }
-                } else {
-                    self.file.write_chunk(bytes)?;
-                    Stage::File
-                };
+                let mut conversion = converter.begin();
+                conversion.write(state).map_err(SnapshotError::Io)?;
+                self.stage = Stage::Conversion { sidecar, conversion };
                 Ok(())
             }
         }

@@ -60,8 +60,6 @@ pub(crate) struct Snapshots {
     newest: Option<SnapshotMeta>,
     /// Set if checkpoints replace the snapshots.
     copies: Option<Box<Copies>>,
-    /// The version from which the state machine writes checkpoint files, until it is agreed.
-    checkpoint_files_since: Option<u32>,
     /// The last entry of the snapshot that the log was opened with, or durably replaced by.
     restored: Option<Position>,
     saving: Option<Saving>,
@@ -103,7 +101,6 @@ impl Snapshots {
             restored: newest.as_ref().map(|meta| meta.last),
             newest,
             copies: None,
-            checkpoint_files_since: None,
             saving: None,
             to_load: None,
             loading: None,
@@ -133,16 +130,9 @@ impl Snapshots {
         self.copies.insert(Box::new(Copies::new(CheckpointKind::Sync))).depend_on_file();
     }
 
-    /// Checkpoint files replace snapshots once the members have agreed on `version` of the state machine.
-    pub(crate) fn use_checkpoint_files_since(&mut self, version: u32) {
-        self.checkpoint_files_since = Some(version);
-    }
-
-    /// The members have agreed on this version of the state machine.
-    pub(crate) fn use_version(&mut self, agreed: u32) {
-        if self.checkpoint_files_since.take_if(|since| *since <= agreed).is_some() {
-            self.copies = Some(Box::new(Copies::new(CheckpointKind::File)));
-        }
+    /// From now on, checkpoint files replace snapshots.
+    pub(crate) fn use_checkpoint_files(&mut self) {
+        self.copies = Some(Box::new(Copies::new(CheckpointKind::File)));
     }
 
     /// `None`: the member takes whole snapshots.
@@ -150,15 +140,13 @@ impl Snapshots {
         self.copies.as_ref().map(|copies| copies.kind)
     }
 
-    /// Whether the state machine has checkpoint files, although its state may not have shown the agreement yet.
-    fn may_have_checkpoint_files(&self) -> bool {
-        self.checkpoint_files_since.is_some()
-            || self.checkpoint_kind() == Some(CheckpointKind::File)
+    pub(crate) fn has_checkpoint_files(&self) -> bool {
+        self.checkpoint_kind() == Some(CheckpointKind::File)
     }
 
     /// Whether a copy needs no disk, and the state is there for it.
     pub(crate) fn can_stream(&self) -> bool {
-        self.checkpoint_kind() == Some(CheckpointKind::File) && !self.must_load()
+        self.has_checkpoint_files() && !self.must_load()
     }
 
     /// The log may refer to a whole snapshot.
@@ -340,7 +328,7 @@ impl Snapshots {
 
     /// Whether a checkpoint file costs little for the log that it frees, which excludes the entries that are retained.
     fn is_checkpoint_cheap(&self, options: &NodeOptions) -> bool {
-        self.checkpoint_kind() == Some(CheckpointKind::File)
+        self.has_checkpoint_files()
             && self.entries_since > options.retained_entries
             && self.bytes_since >= options.snapshot_every_bytes / CHEAP_FACTOR
             && self.bytes_since / CHEAP_FACTOR >= self.state_bytes

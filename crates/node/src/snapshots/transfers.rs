@@ -73,8 +73,6 @@ impl Snapshots {
     pub(crate) fn can_send(&self, least: Index) -> bool {
         match &self.copies {
             Some(copies) => copies.copy_covers(least),
-            // The file may be a checkpoint.
-            None if self.may_have_checkpoint_files() && self.must_load() => false,
             None => self.to_send().is_some_and(|newest| newest.last.index >= least),
         }
     }
@@ -160,14 +158,14 @@ impl Snapshots {
 
     /// A chunk was written. The transfer has stalled unless another one follows before `until`.
     pub(crate) fn chunk_written(&mut self, until: Time, is_last: bool) {
-        if self.may_have_checkpoint_files() {
+        if self.has_checkpoint_files() {
             self.reception.chunk_written(until, is_last);
         }
     }
 
     /// A chunk could not be written. A conversion is not tried again before `until`.
     pub(crate) fn chunk_failed(&mut self, until: Time) {
-        if self.may_have_checkpoint_files() {
+        if self.has_checkpoint_files() {
             self.reception = Reception::Failed { until };
         }
     }

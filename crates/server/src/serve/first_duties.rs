@@ -36,8 +36,8 @@ impl FirstDuties {
         let _ = serves.send(());
 
         etcd::keep_files(&self.config, &self.data_dir);
+        storage::mark_as_used(&self.data_dir);
         tokio::join!(
-            storage::mark_as_used(backend, &self.data_dir),
             self.compare_options(&services),
             services.reclaim_compacted(),
             publish(backend.clone(), attributes(&self.config, self.node_id.0))

@@ -1,13 +1,11 @@
 //! Changes of a member's files outside its node: `--wal-dir`, `--force-new-cluster`, and the folder
 //! `member/wal`.
 
-use crate::backend::Backend;
 use crate::config::{ConfigError, MemberConfig};
 use crate::error::ServeError;
-use driftless::{NoSurvivor, RecoverError, Recovered, StartError, Version};
+use driftless::{NoSurvivor, RecoverError, Recovered, StartError};
 use driftless_data_dir::data_dir::{DataDir, LastStart, Refusal};
 use std::io;
-use std::time::Duration;
 
 /// Makes the directory ready for the node. `had_data`: it has the state of this member already.
 pub(super) fn prepare(
@@ -43,12 +41,8 @@ fn prepare_log(config: &MemberConfig, data_dir: &DataDir) -> Result<(), ServeErr
     })
 }
 
-/// K3s and RKE2 take a directory without `member/wal` for unused. Earlier releases take one with it for
-/// etcd's, so it is created when the member cannot go back to them.
-pub(super) async fn mark_as_used(backend: &impl Backend, data_dir: &DataDir) {
-    while backend.versions().agreed.protocol < Version::EXACT_VALUES {
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
+/// K3s and RKE2 take a directory without `member/wal` for unused.
+pub(super) fn mark_as_used(data_dir: &DataDir) {
     if let Err(error) = data_dir.mark_as_used() {
         log::warn!("cannot create the folder member/wal, which installers look for: {error}");
     }

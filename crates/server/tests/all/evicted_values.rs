@@ -55,10 +55,6 @@ impl ValueStorage for Disk {
 
     fn truncate(&self, _: u64) {}
 
-    fn may_grow_beside_snapshots(&self, _: u64) -> bool {
-        true
-    }
-
     fn request_transfer(&self) {}
 
     fn value_lost(&self, error: io::Error) -> ! {

@@ -45,7 +45,7 @@ impl Mode {
 
 impl<'de> Decoder<'de> {
     pub(super) fn new(bytes: &'de [u8], mode: Mode, levels: u32) -> Self {
-        let reader = Reader { rest: bytes, has_some_prefix: false };
+        let reader = Reader { rest: bytes };
         Self { reader, mode, levels_left: levels, last_text: "", owner: "" }
     }
 

@@ -74,14 +74,14 @@ pub fn encode_request<T: Serialize + DeserializeOwned>(
     request: &T,
     out: &mut Vec<u8>,
 ) -> Result<(), CallError> {
-    encode_request_marked(request, out).map(drop)
+    encode_and_decode_request(request, out).map(drop)
 }
 
-/// Like [`encode_request`]. Also returns what [`decode_request_marked`] would.
-pub(crate) fn encode_request_marked<T: Serialize + DeserializeOwned>(
+/// Like [`encode_request`]. Also returns the request as a member decodes it.
+pub(crate) fn encode_and_decode_request<T: Serialize + DeserializeOwned>(
     request: &T,
     out: &mut Vec<u8>,
-) -> Result<(T, bool), CallError> {
+) -> Result<T, CallError> {
     encode_checked_within(request, out, REQUEST_LEVELS_MAX).map_err(CallError::Invalid)
 }
 
@@ -141,16 +141,10 @@ pub(crate) fn decode_stored<T: DeserializeOwned>(
 
 /// Decodes a command or a query from outside. Refuses trailing bytes.
 pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    decode_request_marked(bytes).map(|(request, _)| request)
-}
-
-/// Like [`decode_request`]. Also returns whether the request has the prefix of `Some(None)`, which
-/// members with a plain MessagePack decoder cannot read.
-pub fn decode_request_marked<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, bool), CallError> {
     let mut decoder = Decoder::new(bytes, Mode::Request, REQUEST_LEVELS_MAX);
     let request = decoder.decode().map_err(CallError::Invalid)?;
     match decoder.reader.rest.len() {
-        0 => Ok((request, decoder.reader.has_some_prefix)),
+        0 => Ok(request),
         bytes => Err(CallError::Invalid(format!("the value has trailing bytes ({bytes})"))),
     }
 }
@@ -183,11 +177,10 @@ fn encode_checked_within<T: Serialize + DeserializeOwned>(
     value: &T,
     out: &mut Vec<u8>,
     levels: u32,
-) -> Result<(T, bool), String> {
+) -> Result<T, String> {
     let from = out.len();
     let written = run(value, Writer::new(Some(out)), levels)?;
-    let mut decoder = Decoder::new(&out[from..], Mode::Request, levels);
-    let (decoded, has_marker) = (decoder.decode::<T>(), decoder.reader.has_some_prefix);
+    let decoded = Decoder::new(&out[from..], Mode::Request, levels).decode::<T>();
     // A collection in hash order may be written as a list, which then has another order.
     let is_reordered = |decoded: &T| {
         let [mut first, mut second] = [out[from..].to_vec(), Vec::new()];
@@ -200,7 +193,7 @@ fn encode_checked_within<T: Serialize + DeserializeOwned>(
         Ok((read, decoded))
             if read == written || read.types == written.types && is_reordered(&decoded) =>
         {
-            return Ok((decoded, has_marker));
+            return Ok(decoded);
         }
         Ok(_) => "would be decoded as another value".to_owned(),
         Err(why) => format!("cannot be decoded from its own encoding ({why})"),

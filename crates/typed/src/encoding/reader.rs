@@ -7,7 +7,6 @@ use serde::de::{self, Error as _, Unexpected, Visitor};
 pub(super) struct Reader<'de> {
     /// The bytes that have not been read.
     pub(super) rest: &'de [u8],
-    pub(super) has_some_prefix: bool,
 }
 
 /// A value without parts, or the header of a value with parts.
@@ -56,10 +55,7 @@ impl<'de> Reader<'de> {
     fn other_token(&mut self, marker: u8) -> Result<Token<'de>, Error> {
         let scalar = match marker {
             NIL => Scalar::Nil,
-            SOME if matches!(self.rest, [NIL | SOME, ..]) => {
-                self.has_some_prefix = true;
-                return Ok(Token::Some);
-            }
+            SOME if matches!(self.rest, [NIL | SOME, ..]) => return Ok(Token::Some),
             SOME => return Err(Error::new("the prefix 0xc1 is not followed by nil")),
             0xc2 | 0xc3 => Scalar::Bool(marker == 0xc3),
             0xc4..=0xc6 => {

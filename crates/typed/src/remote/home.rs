@@ -17,10 +17,10 @@ mod tests;
 /// The time that the last of the known addresses gets to answer.
 const ANSWER_US: u64 = 1_500_000;
 
-/// The error for a member or host that does not name its cluster, and may therefore belong to another one.
+/// The error for a member that does not name its cluster, and may therefore belong to another one.
 pub(super) fn unidentified() -> CallError {
     CallError::Refused(
-        "it runs a release before 0.1.7, which this client cannot use: upgrade it".into(),
+        "it runs a release before 0.2.0, which this client cannot use: upgrade it".into(),
     )
 }
 

@@ -48,10 +48,7 @@ pub(super) struct Welcome {
     pub(super) members: Vec<(u64, String)>,
     pub(super) request_bytes_max: usize,
     pub(super) session_timeout: Duration,
-    /// Always true. A client of 0.1.7 needs it to send [`Request::OpenPlain`].
-    #[serde(default)]
-    pub(super) opens_plain: bool,
-    /// Always true. A client of 0.1.7 needs it to send a [`Request::Wait`] with a mark.
+    /// Always true. Without it, a subscriber of 0.1.7 would send no marks, and miss the gap after a restore.
     #[serde(default)]
     pub(super) checks_marks: bool,
     /// Whether this is a host that does not serve the group, and only names the hosts that do.

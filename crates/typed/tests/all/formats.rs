@@ -176,16 +176,3 @@ fn no_damaged_request_that_is_admitted_stops_a_member() {
     assert!((100..10_000).contains(&entries.len()), "{}", entries.len());
     assert_eq!(apply(&mut Typed::<Trees>::new(), &entries).len(), entries.len());
 }
-
-#[test]
-fn a_value_that_the_previous_release_cannot_decode_waits_for_the_agreement() {
-    use driftless_node::codec::{Version, Versions};
-    let previous = Versions { protocol: Version::COMPARISON, machine: 0 };
-    for (tree, is_accepted) in [(Tree::Maybe(None), true), (Tree::Maybe(Some(())), false)] {
-        let mut encoded = Vec::new();
-        encode_request(&tree, &mut encoded).unwrap();
-        let command = driftless_typed::admit::<Trees>(&encoded, None).unwrap();
-        assert_eq!(command.entry(previous).is_ok(), is_accepted);
-        assert!(command.entry(Versions { protocol: Version::NEWEST, ..previous }).is_ok());
-    }
-}

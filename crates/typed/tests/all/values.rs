@@ -6,8 +6,8 @@ mod model;
 
 use bytes::Bytes;
 use driftless_typed::{
-    decode_request, decode_request_marked, decode_strictly, decode_tolerantly, encode,
-    encode_checked, encode_request, encode_summarized, fingerprint, summarize,
+    decode_request, decode_strictly, decode_tolerantly, encode, encode_checked, encode_request,
+    encode_summarized, fingerprint, summarize,
 };
 use fastrand::Rng;
 use model::{
@@ -137,9 +137,6 @@ fn values_without_the_prefix_have_the_bytes_of_plain_messagepack() {
         let is_prefixed =
             ["Some(None)", "Some(())", "Some(Null)"].iter().any(|it| shown.contains(it));
         assert_eq!(ours != theirs, is_prefixed, "{shown}");
-        if let Ok((_, is_marked)) = decode_request_marked::<Value>(&ours) {
-            assert_eq!(is_marked, is_prefixed, "{shown}");
-        }
         let expected = text(&decoded_by_rmp::<Value>(&theirs));
         assert_eq!(text(&decode_tolerantly::<Value>(&theirs).ok()), expected);
         assert_eq!(text(&decode_strictly::<Value>(&theirs).ok()), expected);

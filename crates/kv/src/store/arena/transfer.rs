@@ -33,10 +33,6 @@ pub(crate) enum Moved {
 }
 
 impl Transfer {
-    pub(crate) fn writes(&self) -> bool {
-        matches!(self, Self::Store { needed: Some(_), .. })
-    }
-
     pub(crate) fn execute(&self, file: &Arc<ValueFile>) -> io::Result<Moved> {
         Ok(match self {
             Self::Store { values, needed: Some(needed), .. } => {

@@ -23,8 +23,8 @@ impl Node {
         &mut self,
         machine: &mut impl StateMachine,
     ) -> Result<(), StartError> {
-        if let Some(files) = machine.checkpoint_files() {
-            self.snapshots.use_checkpoint_files_since(files.since_version());
+        if machine.checkpoint_files().is_some() {
+            self.snapshots.use_checkpoint_files();
         }
         if machine.sync_job().is_none() || self.is_witness() {
             return Ok(());

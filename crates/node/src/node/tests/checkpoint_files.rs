@@ -10,10 +10,11 @@ use driftless_raft::{Index, Membership, NodeId, Position, Term, Time};
 #[test]
 fn a_cheap_checkpoint_shortens_the_log_early() {
     let options = NodeOptions::new(NodeId(1));
-    let mib_until_due = |is_agreed, file_mib: u64, entry_bytes| {
+    let mib_until_due = |has_checkpoint_files, file_mib: u64, entry_bytes| {
         let mut snapshots = Snapshots::new(None);
-        snapshots.use_checkpoint_files_since(1);
-        snapshots.use_version(u32::from(is_agreed));
+        if has_checkpoint_files {
+            snapshots.use_checkpoint_files();
+        }
         snapshots.set_state_bytes(file_mib << 20);
         let mut bytes = 0;
         while !snapshots.due(&options, false) {
@@ -35,8 +36,7 @@ fn only_a_regular_distance_ends_the_retention_of_entries() {
     let options = NodeOptions { snapshot_every_entries: 100, ..NodeOptions::new(NodeId(1)) };
     let limits = |entries, mib: u64| {
         let mut snapshots = Snapshots::new(None);
-        snapshots.use_checkpoint_files_since(0);
-        snapshots.use_version(0);
+        snapshots.use_checkpoint_files();
         [1, 2, 3, 4, 5, 6].map(|number| {
             snapshots.count(entries, mib << 20);
             snapshots.begin_saving();
@@ -57,8 +57,7 @@ fn no_checkpoint_ends_a_conversion_that_advances() {
     let receiver = |has_checkpoint_files| {
         let mut snapshots = Snapshots::new(None);
         if has_checkpoint_files {
-            snapshots.use_checkpoint_files_since(0);
-            snapshots.use_version(0);
+            snapshots.use_checkpoint_files();
         }
         snapshots.count(1, 1);
         snapshots.chunk_written(Time(10), false);
@@ -82,7 +81,7 @@ fn a_failed_conversion_is_repeated_only_after_a_pause() {
     let meta = snapshot_at(5);
     let chunk = SnapshotChunk { meta, maker: 2, offset: 0, bytes: Bytes::new(), done: false };
     let mut receiver = Snapshots::new(None);
-    receiver.use_checkpoint_files_since(0);
+    receiver.use_checkpoint_files();
     receiver.chunk_failed(Time(20));
     assert!(!receiver.begin_writing(sender, &chunk));
 
@@ -98,26 +97,6 @@ fn a_failed_conversion_is_repeated_only_after_a_pause() {
     let mut without_conversions = Snapshots::new(None);
     without_conversions.chunk_failed(Time(20));
     assert!(without_conversions.begin_writing(sender, &chunk));
-}
-
-#[test]
-fn a_file_that_may_be_a_checkpoint_is_not_sent_before_it_is_loaded() {
-    for may_be_checkpoint in [true, false] {
-        let mut snapshots = Snapshots::new(Some(snapshot_at(5)));
-        if may_be_checkpoint {
-            snapshots.use_checkpoint_files_since(1);
-        }
-        snapshots.request_load(snapshot_at(5));
-        assert_eq!(snapshots.can_send(Index(5)), !may_be_checkpoint);
-
-        let due = snapshots.take_due_load().unwrap();
-        snapshots.begin_loading(due);
-        assert_eq!(snapshots.can_send(Index(5)), !may_be_checkpoint);
-
-        // The loaded state has no agreement, so the file is a whole snapshot.
-        snapshots.end_loading();
-        assert!(snapshots.can_send(Index(5)));
-    }
 }
 
 fn snapshot_at(index: u64) -> SnapshotMeta {

@@ -20,8 +20,8 @@ pub(super) struct Cluster {
     pub(super) links: BTreeMap<u64, (u64, u64)>,
     pub(super) next_link: u64,
     pub(super) isolated: Vec<u64>,
-    /// Whether all members announce the version before requests to the leader.
-    pub(super) is_older: bool,
+    /// The members that announce an older version of the protocol.
+    pub(super) older: BTreeMap<u64, Version>,
     pub(super) options: fn(NodeId) -> NodeOptions,
 }
 
@@ -31,14 +31,13 @@ pub(super) fn options(id: NodeId) -> NodeOptions {
 
 impl Cluster {
     pub(super) fn new(size: u64, options: fn(NodeId) -> NodeOptions) -> Self {
-        Self::with_version(size, options, false)
+        Self::with_older(size, options, BTreeMap::new())
     }
 
-    /// A cluster whose members announce an older version if `is_older` is true.
-    pub(super) fn with_version(
+    pub(super) fn with_older(
         size: u64,
         options: fn(NodeId) -> NodeOptions,
-        is_older: bool,
+        older: BTreeMap<u64, Version>,
     ) -> Self {
         let mut cluster = Self {
             now: 1,
@@ -48,7 +47,7 @@ impl Cluster {
             links: BTreeMap::new(),
             next_link: 0,
             isolated: Vec::new(),
-            is_older,
+            older,
             options,
         };
         for id in 1..=size {
@@ -305,7 +304,10 @@ impl Cluster {
                     if let Some(&(from, to)) = self.links.get(&link.0).filter(|_| !isolated) {
                         let other = if id == from { to } else { from };
                         let frame = Bytes::from(frame.parts.concat());
-                        let frame = if self.is_older { with_older_version(&frame) } else { frame };
+                        let frame = match self.older.get(&id) {
+                            Some(version) => with_version(&frame, *version),
+                            None => frame,
+                        };
                         self.queue.push_back((other, Event::Frame { link, frame }));
                     }
                     None
@@ -420,14 +422,11 @@ impl Cluster {
 }
 
 /// Returns the frame as an older program sends it.
-fn with_older_version(frame: &Bytes) -> Bytes {
+fn with_version(frame: &Bytes, version: Version) -> Bytes {
     let (group, mut frame) = PeerFrame::decode(frame).expect("a valid frame");
     match &mut frame {
-        PeerFrame::Hello(hello) => hello.version = Version::AGREEMENT,
-        PeerFrame::HelloReply(reply) => reply.version = Version::AGREEMENT,
-        PeerFrame::LeaderRequests { .. } | PeerFrame::LeaderReplies { .. } => {
-            panic!("an older program receives {frame:?}")
-        }
+        PeerFrame::Hello(hello) => hello.version = version,
+        PeerFrame::HelloReply(reply) => reply.version = version,
         _ => {}
     }
     frame.encode(group).concat().into()

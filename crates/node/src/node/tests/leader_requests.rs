@@ -250,17 +250,6 @@ fn a_leader_without_a_handler_is_reported() {
     }
 }
 
-/// The links of the test check that no older program receives a request.
-#[test]
-fn an_older_leader_is_not_asked() {
-    let mut cluster = Cluster::with_version(3, options, true);
-    cluster.advance(3_000_000);
-    let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
-    ask(&mut cluster, follower, 10, "ask");
-    let error = RequestError::NoHandler { leader: NodeId(leader) };
-    assert_eq!(cluster.answer(follower, 10), Some(&refused(error)));
-}
-
 #[test]
 fn a_request_ends_the_quiescence_of_the_group() {
     let mut cluster = elected(3, |id| {

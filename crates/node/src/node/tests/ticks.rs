@@ -38,15 +38,13 @@ fn commands_get_a_tick_at_most_every_millisecond_and_an_idle_cluster_none() {
 
 #[test]
 fn there_is_no_tick_before_all_members_know_ticks() {
-    for (since, is_older) in [(1, false), (0, true)] {
-        let mut cluster = Cluster::with_version(3, options, is_older);
-        cluster.advance(5 * SECOND);
-        observe(&mut cluster, since, Some(0));
-        cluster.propose(cluster.leader(), 1, "write");
-        cluster.advance(60 * SECOND);
-        cluster.assert_applied(cluster.leader(), 1, "1");
-        assert_eq!(ticks(&cluster), []);
-    }
+    let mut cluster = Cluster::new(3, options);
+    cluster.advance(5 * SECOND);
+    observe(&mut cluster, 1, Some(0));
+    cluster.propose(cluster.leader(), 1, "write");
+    cluster.advance(60 * SECOND);
+    cluster.assert_applied(cluster.leader(), 1, "1");
+    assert_eq!(ticks(&cluster), []);
 }
 
 #[test]

@@ -67,7 +67,7 @@ impl LeaseManager {
     pub(crate) fn new(reader: &Reader) -> Self {
         let wake = Arc::new(Notify::new());
         let notifier = Arc::clone(&wake);
-        reader.on_leases(Box::new(move |_| notifier.notify_one()));
+        reader.on_leases(Box::new(move || notifier.notify_one()));
         let progress = watch::Sender::new(());
         Self { began: Instant::now(), wake, active: Mutex::new(None), progress }
     }

@@ -107,23 +107,18 @@ fn a_member_must_name_its_cluster_except_on_a_stream() {
     }
 }
 
-/// A host of 0.1.6 sends the frame of kind 5 first, and a host of 0.1.7 sends it after its identity.
+/// Hosts before 0.2.0 greet with a frame of kind 5, and some of them do not name their cluster.
 #[test]
-fn a_host_must_name_its_cluster_before_it_greets() {
-    for names_cluster in [false, true] {
-        let mut host = Multiplexer::default();
-        if names_cluster {
-            host.send_identity(OWN.into());
-        }
-        let mut frames = host.take_output();
-        Frame::put(&mut frames, 0, |out| out.push(5));
+fn a_retired_kind_of_frame_ends_the_connection_and_a_later_kind_does_not() {
+    for (kind, is_accepted) in [(5, false), (8, true)] {
+        let mut frames = Vec::new();
+        Frame::put(&mut frames, 0, |out| out.push(kind));
 
         let mut client = Multiplexer::default();
         client.open(1, GroupId(1));
         client.receive(&frames);
         let mut known = KnownHosts::new(1, vec!["0".into()]);
-        known.handle_frames(Time(0), ConnectionId(0), &mut client).unwrap();
-        assert_eq!(client.is_shut_down(), !names_cluster);
+        assert_eq!(known.handle_frames(Time(0), ConnectionId(0), &mut client).is_ok(), is_accepted);
     }
 }
 

@@ -61,9 +61,7 @@ impl Acceptor {
                     connection.refuse_connection(&refusal_frame(&CallError::Refused(why.into())));
                 }
                 // Only hosts send these frames.
-                ControlFrame::Identity(_)
-                | ControlFrame::Unidentified
-                | ControlFrame::Roster(_) => {}
+                ControlFrame::Identity(_) | ControlFrame::Roster(_) => {}
             }
         }
         Ok(None)

@@ -4,7 +4,7 @@ use super::connections::{Balancers, ConnectionId, Connections, SocketOrder};
 use super::multiplexer::{ControlFrame, InvalidFrame, Multiplexer, Roster};
 use crate::entry::failed;
 use crate::remote::caller::Caller;
-use crate::remote::home::{Home, unidentified};
+use crate::remote::home::Home;
 use crate::remote::route::{split_host, without_scheme};
 use driftless_node::raft::{GroupId, Time};
 use std::collections::BTreeMap;
@@ -132,7 +132,6 @@ impl KnownHosts {
                         connection.refuse_streams(&failed(&error));
                     }
                 }
-                ControlFrame::Unidentified => connection.refuse_streams(&failed(&unidentified())),
                 ControlFrame::Roster(Roster { host, hosts }) => {
                     self.connections.greeted(id, host);
                     self.learn(hosts);

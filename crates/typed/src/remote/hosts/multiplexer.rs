@@ -17,8 +17,6 @@ const OPEN: u8 = 1;
 const DATA: u8 = 2;
 const CREDIT: u8 = 3;
 const CLOSE: u8 = 4;
-/// Hosts up to 0.1.7 greet with this frame, whose content is not needed. Only 0.1.7 sends an identity before it.
-const OLD_GREETING: u8 = 5;
 const IDENTITY: u8 = 6;
 const ROSTER: u8 = 7;
 
@@ -50,8 +48,6 @@ pub struct Multiplexer {
     writable: BTreeSet<StreamId>,
     /// The streams that could not write, because the output was full.
     waiting_for_socket: BTreeSet<StreamId>,
-    /// Whether the other end has named its cluster.
-    is_identified: bool,
     is_shut_down: bool,
 }
 
@@ -72,7 +68,7 @@ pub enum StreamRead {
 
 /// The other end has violated the protocol. The driver must end the connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it does not use the protocol of hosts")]
+#[error("it does not use the protocol of hosts, or runs a release before 0.2.0")]
 pub struct InvalidFrame;
 
 /// A frame that concerns no existing stream. A client and a host handle it differently.
@@ -81,8 +77,6 @@ pub(super) enum ControlFrame {
     Open { stream: StreamId, cluster: u64, group: GroupId },
     /// The identity of the host's cluster.
     Identity(ClusterIdentity),
-    /// The host has greeted without an identity.
-    Unidentified,
     /// The hosts with their IDs.
     Roster(Roster),
     /// The other end uses the protocol of a single group. This is its hello, or its refusal.
@@ -253,15 +247,16 @@ impl Multiplexer {
                 IDENTITY => {
                     let value = value_in(&body).map_err(|_| InvalidFrame)?;
                     let identity = decode_tolerantly(&value).map_err(|_| InvalidFrame)?;
-                    self.is_identified = true;
                     return Ok(Some(ControlFrame::Identity(identity)));
                 }
-                OLD_GREETING if !self.is_identified => return Ok(Some(ControlFrame::Unidentified)),
                 ROSTER => {
                     let roster = decode_tolerantly(&body).map_err(|_| InvalidFrame)?;
                     return Ok(Some(ControlFrame::Roster(roster)));
                 }
-                kind => self.receive_for_stream(id, kind, body)?,
+                kind @ (DATA | CREDIT | CLOSE) => self.receive_for_stream(id, kind, body)?,
+                // A later version may send further kinds.
+                kind if kind > ROSTER => {}
+                _ => return Err(InvalidFrame),
             }
         }
         Ok(None)
@@ -347,8 +342,7 @@ impl Multiplexer {
                 self.readable.insert(id);
                 self.writable.insert(id);
             }
-            // A later version may send further kinds.
-            _ => {}
+            _ => unreachable!("only these frames belong to a stream"),
         }
         Ok(())
     }

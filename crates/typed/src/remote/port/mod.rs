@@ -20,7 +20,7 @@ use crate::entry::{ClientAddress, Entry, Origin, failed, succeeded};
 use crate::error::{CallError, command_error, read_error, unavailable};
 use crate::feed::{Cursor, Delivery};
 use bytes::{Bytes, BytesMut};
-use driftless_node::codec::{Version, Versions};
+use driftless_node::codec::Versions;
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{Lineage, MemberKind, Members, RequestError};
 use slab::Slab;
@@ -371,7 +371,6 @@ impl Port {
             members: addresses(member),
             request_bytes_max: self.request_bytes_max(),
             session_timeout: self.limits.session_timeout,
-            opens_plain: true,
             checks_marks: true,
             is_elsewhere: false,
             identity: member.lineage().map(Into::into),
@@ -434,12 +433,11 @@ impl Port {
                 }
             }
             Request::Open | Request::OpenPlain => {
-                let makes_room = member.agreed().protocol >= Version::EXACT_VALUES;
                 let open = Entry::Open {
                     timeout_us: micros(self.limits.session_timeout),
                     sessions_max: self.limits.sessions_max,
-                    makes_room,
-                    is_plain: makes_room && request == Request::OpenPlain,
+                    makes_room: true,
+                    is_plain: request == Request::OpenPlain,
                 };
                 (Some(open.encode()), Next::Reply, wait)
             }
