@@ -4,6 +4,7 @@ use super::*;
 use crate::apply::applied_members::AppliedMembers;
 use crate::port::StopReason;
 use driftless_codec::PeerAddress;
+use driftless_codec::Version;
 use driftless_codec::frame::{BootHistory, DiskId, DiskOrigin, Hello, HelloRefusal, HelloReply};
 use driftless_raft::{Index, Membership, Position, Term, Zone};
 
