@@ -8,6 +8,7 @@ use crate::replay_members::replay_members;
 use crate::{Backup, BackupError};
 use driftless_data_dir::Url;
 use driftless_data_dir::value_file::Values;
+use driftless_etcd_files::hash::{HashRange, hash_kv};
 use driftless_etcd_files::schema::{self, Member, Meta};
 use driftless_etcd_files::wal::{self, Wal};
 use driftless_kv::StoreBuilder;
@@ -151,6 +152,19 @@ impl EtcdMember {
     /// The version of etcd on which the members have agreed, as far as the database shows.
     pub fn cluster_version(&self) -> Option<String> {
         self.database.cluster_version()
+    }
+
+    /// The revisions of the database.
+    pub fn hash_range(&self) -> HashRange {
+        HashRange { compacted: self.meta.compact_revision, last: self.revision }
+    }
+
+    /// The hash that etcd would compute for `range`, if the database has that range and can be read.
+    pub fn hash(&self, range: HashRange) -> Option<u32> {
+        if !self.hash_range().covers(range) {
+            return None;
+        }
+        self.database.read(|database| hash_kv(database, range)).ok()?
     }
 
     /// The last entry that this member knows to be committed.

@@ -12,6 +12,7 @@
 #![forbid(unsafe_code)]
 
 pub mod bbolt;
+pub mod hash;
 pub mod schema;
 pub mod snapshot;
 pub mod wal;

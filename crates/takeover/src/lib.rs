@@ -8,7 +8,7 @@
 //!
 //! | file | decides |
 //! |---|---|
-//! | `view/` | the election of the donor, whose log begins a new cluster, and which cluster a member joins |
+//! | `view/` | the election of the donor, whose log and keys begin a new cluster, and which cluster a member joins |
 //! | `files.rs` | what a stopped member must remember, and how it is handed back |
 //! | `history.rs` | whether two logs belong to one history |
 //! | `remedy.rs` | what the operator must do while a member waits |

@@ -35,6 +35,8 @@ pub enum Remedy {
     Migrate,
     /// Repair the paths between the peer URLs, or roll back.
     Connect,
+    /// The keys of this other member differ: replace the wrong member, or migrate a majority with equal keys.
+    CompareKeys(u64),
     /// Hand the waiting members back, run etcd until they have caught up, and migrate them again.
     CatchUp,
     /// Hand this other member back, and start Driftless there again.
@@ -97,6 +99,10 @@ impl View {
             self.peers.keys().find(|id| self.runs_node(**id, &[OtherLog, UnknownHistory]))
         {
             return Remedy::Restart(id);
+        }
+
+        if let Some(id) = self.member_with_other_keys(self.id) {
+            return Remedy::CompareKeys(id);
         }
 
         // Forcing can lose writes, so it comes last.

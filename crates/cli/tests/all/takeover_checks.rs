@@ -366,3 +366,93 @@ fn an_only_member_marked_as_damaged_starts_with_its_data_once_the_mark_is_delete
     migration.start("driftless", "n1", &[]);
     assert_eq!(migration.etcdctl("n1", &["get", "key"])["kvs"], before);
 }
+
+/// Three members of etcd with a compacted history. In the database of `damaged`, one byte of a value has changed.
+fn etcd_with_a_damaged_value(damaged: &str) -> Migration {
+    let mut migration = Migration::of_etcd(3, false);
+    for value in ["balance=0", "balance=1000"] {
+        migration.etcdctl("n1", &["put", "account", value]);
+    }
+    migration.etcdctl("n1", &["put", "gone", "v"]);
+    migration.etcdctl("n1", &["del", "gone"]);
+    succeeded(
+        &command("etcdctl")
+            .args(migration.client_options("n1"))
+            .args(["compact", "4"])
+            .output()
+            .unwrap(),
+    );
+    migration.etcdctl(damaged, &["get", "account"]);
+    migration.stop(damaged);
+
+    let path = migration.cluster.data_dir(damaged).join("member/snap/db");
+    let mut bytes = fs::read(&path).unwrap();
+    while let Some(at) = bytes.windows(12).position(|it| it == b"balance=1000") {
+        bytes[at + 8] = b'9';
+    }
+    fs::write(&path, bytes).unwrap();
+    migration.start("etcd", damaged, &[]);
+    assert_ne!(account(&migration, damaged), account(&migration, "n3"));
+    migration
+}
+
+fn account(migration: &Migration, name: &str) -> serde_json::Value {
+    migration.etcdctl(name, &["get", "account"])["kvs"][0]["value"].take()
+}
+
+#[test]
+fn a_migration_waits_for_a_majority_with_equal_keys() {
+    if !has_etcd() {
+        return;
+    }
+    for damaged in ["n1", "n2"] {
+        let mut migration = etcd_with_a_damaged_value(damaged);
+        let right = account(&migration, "n3");
+        assert!(
+            preflight(&migration, "n3", &[], false).contains(&format!("keys of {damaged} differ"))
+        );
+
+        for name in ["n1", "n2"] {
+            migration.stop(name);
+            migration.start("driftless", name, &[]);
+            let waits = migration.cluster.process(name).expect("differ from those of this member");
+            assert!(waits.contains("etcd's files are unchanged"), "{waits}");
+            if name == "n1" {
+                migration.etcdctl("n3", &["put", "later", "v"]);
+            }
+        }
+
+        migration.migrate("n3", &[]);
+        for name in ["n1", "n2", "n3"] {
+            migration.cluster.expect_ready(name);
+            assert_eq!(account(&migration, name), right);
+        }
+    }
+}
+
+#[test]
+fn a_member_that_lags_or_has_not_compacted_has_no_other_keys() {
+    if !has_etcd() {
+        return;
+    }
+    let mut migration = Migration::of_etcd(3, false);
+    for round in 0..10 {
+        migration.etcdctl("n1", &["put", &format!("key{}", round % 4), &round.to_string()]);
+    }
+    migration.etcdctl("n1", &["del", "key0"]);
+    migration.migrate("n1", &[]);
+    migration.cluster.process("n1").expect("waiting until a majority");
+
+    migration.etcdctl("n2", &["put", "key1", "later"]);
+    migration.etcdctl("n2", &["del", "key2"]);
+    succeeded(
+        &command("etcdctl")
+            .args(migration.client_options("n2"))
+            .args(["compact", "12"])
+            .output()
+            .unwrap(),
+    );
+    preflight(&migration, "n2", &[], true);
+    migration.migrate("n2", &[]);
+    assert_eq!(migration.etcdctl("n2", &["get", "key", "--prefix"])["count"], 2);
+}

@@ -6,7 +6,8 @@ use crate::error::ServeError;
 use crate::takeover::checks::{
     cannot_write, check_files, check_folders, failed, first_view, marks_of_log, space_reservation,
 };
-use crate::takeover::messages::{CATCH_UP, USE_TCP, name};
+use crate::takeover::hashes::Hashes;
+use crate::takeover::messages::{CATCH_UP, REPLACE_ODD_MEMBER, USE_TCP, name};
 use crate::takeover::peers::{Peer, PeerReport, has_http_proxy, probe, report_of};
 use driftless::Tls;
 use driftless_backup::{Backup, BackupError, EtcdMember};
@@ -16,6 +17,7 @@ use driftless_takeover::{self as protocol, Files, Promise, Relation, View};
 use driftless_tls::differences_from_go;
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 /// etcd reuses the pages of its database, so a read beside it can fail although nothing is damaged.
 const ATTEMPTS: usize = 3;
@@ -79,7 +81,8 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
     findings.notes.extend(warning.flatten());
     let log = directory.log(config.wal_dir.as_deref());
     let opened = retried(|| EtcdMember::open_beside_etcd(&directory.database(), &log));
-    let Some(files) = findings.check(opened.map_err(|error| failed(config, error))) else {
+    let Some(files) = findings.check(opened.map(Arc::new).map_err(|error| failed(config, error)))
+    else {
         return findings;
     };
     if config.force_new_cluster && files.members.len() > 1 {
@@ -136,6 +139,7 @@ pub(crate) fn preflight(config: &MemberConfig) -> Findings {
             return findings;
         };
         runtime.block_on(check_paths(config, &directory, &files, &tls.peers, &mut findings));
+        runtime.block_on(compare_keys(&files, &tls.peers, &mut findings));
         runtime.shutdown_background();
     }
     findings.notes.push(format!(
@@ -255,6 +259,19 @@ async fn check_paths(
                 }
             },
             Peer::Running(_) => {}
+        }
+    }
+}
+
+/// Compares the keys of this member with those of each other member.
+async fn compare_keys(files: &Arc<EtcdMember>, tls: &Tls, findings: &mut Findings) {
+    let hashes = Hashes::new(Arc::clone(files));
+    for member in files.members.iter().filter(|it| it.id != files.log.metadata.node_id) {
+        if hashes.compare(member, tls).await == Some(false) {
+            findings.obstacles.push(format!(
+                "the keys of {} differ from those of this member. {REPLACE_ODD_MEMBER}",
+                name(member)
+            ));
         }
     }
 }

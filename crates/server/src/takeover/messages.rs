@@ -18,6 +18,10 @@ pub(crate) const USE_TCP: &str = "Members of Driftless need plain TCP connection
 pub(crate) const CATCH_UP: &str = "Stop the migrated members, run `driftless hand-back` on each, and run \
     etcd there until they have caught up. Then migrate a majority without a long break";
 
+/// The remedy if members have different keys.
+pub(crate) const REPLACE_ODD_MEMBER: &str = "Run etcd on all members, compare their hashes with `etcdctl endpoint \
+    hashkv --cluster`, and replace the member that differs from the majority";
+
 /// Logs the reason for the wait when it changes, and repeats it now and then.
 pub(super) struct Messages {
     pub(super) was_ready: bool,
@@ -95,6 +99,11 @@ impl Takeover<'_> {
                     "waiting until a majority of the members is migrated: {others}. {way_back}"
                 );
             }
+            Remedy::CompareKeys(id) => format!(
+                "The keys of {} differ from those of this member. {REPLACE_ODD_MEMBER}. Or migrate a majority \
+                 that has equal keys, which then replace the others",
+                self.name(id)
+            ),
             Remedy::Connect => USE_TCP.to_owned(),
             Remedy::CatchUp => {
                 format!(

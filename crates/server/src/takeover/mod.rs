@@ -1,10 +1,11 @@
 //! Takes over the data directory of a member of etcd, before the node starts (docs/operators/migration.md).
 //!
 //! The package `takeover` decides, and this file carries out its steps. `peers.rs` asks the other members,
-//! and `sockets.rs` serves clients and `pages.rs` meanwhile.
+//! `hashes.rs` compares their keys, and `sockets.rs` serves clients and `pages.rs` meanwhile.
 
 pub(crate) mod checks;
 mod clients;
+pub(crate) mod hashes;
 mod loading;
 pub(crate) mod messages;
 mod news;
@@ -23,6 +24,7 @@ use driftless_backup::{Backup, BackupError, EtcdMember};
 use driftless_data_dir::data_dir::{ClusterEntry, EtcdDir, Reserved};
 use driftless_etcd_files::schema::Member;
 use driftless_takeover::{self as protocol, Mark, NodeLog, Promise, Remedy, Step, Successor, View};
+use hashes::Hashes;
 use loading::Loader;
 use messages::Messages;
 use pages::Pages;
@@ -86,11 +88,12 @@ pub(crate) async fn take_over(
     let mut takeover = Takeover::open(config, directory, tls, sender)?;
     for port in ports.peers {
         let (own, news) = (takeover.own.subscribe(), takeover.news.clone());
-        takeover.tasks.spawn(peers::answer(port, own, news));
+        takeover.tasks.spawn(peers::answer(port, own, takeover.hashes.clone(), news));
     }
     let clients = takeover.clients.subscribe();
     let (pages, connections_max) = (takeover.pages.subscribe(), ports.connections_max / 2);
-    let page = move |path: &str, _: &[u8]| pages.borrow().respond(path);
+    let page =
+        move |path: String, _: bytes::Bytes| std::future::ready(pages.borrow().respond(&path));
     let mut served: Vec<Pin<Box<dyn Future<Output = ()> + Send + '_>>> = Vec::new();
     for port in ports.operators {
         let page = page.clone();
@@ -124,6 +127,9 @@ struct Takeover<'a> {
     id: u64,
     directory: Arc<EtcdDir>,
     files: Arc<EtcdMember>,
+    hashes: Arc<Hashes>,
+    /// The members whose keys are being compared, and whether the first attempt has ended.
+    compared: BTreeMap<u64, bool>,
     /// Whether `--force-new-cluster` removes members.
     is_recovery: bool,
     /// The log of the node, if the member has joined a cluster before.
@@ -203,12 +209,15 @@ impl<'a> Takeover<'a> {
         let members = files.members.clone();
         let report =
             PeerReport { cluster_id, id, report: view.report().clone(), members: members.clone() };
+        let files = Arc::new(files);
         let mut this = Self {
             config,
             tls,
             id,
             directory: Arc::new(directory),
-            files: Arc::new(files),
+            hashes: Arc::new(Hashes::new(Arc::clone(&files))),
+            compared: BTreeMap::new(),
+            files,
             is_recovery,
             node,
             view,
@@ -252,7 +261,7 @@ impl<'a> Takeover<'a> {
 
             self.publish_report();
             self.direct_clients();
-            let is_ready = self.publish_pages(state.is_some());
+            let is_ready = self.publish_pages();
             if is_ready && !messages.was_ready {
                 messages.was_ready = true;
                 self.log_readiness();
@@ -277,6 +286,9 @@ impl<'a> Takeover<'a> {
             // The history of a restored member also has the hash of its state.
             if has_all_marks && (state.is_some() || !self.is_restored()) {
                 self.view.set_has_whole_history();
+            }
+            if state.is_some() && self.has_asked_all() && self.compared.values().all(|it| *it) {
+                self.view.set_loaded();
             }
         }
     }
@@ -341,7 +353,7 @@ impl<'a> Takeover<'a> {
         self.files.last.0 <= 1
     }
 
-    /// Reserves the space for the state that the member has read, and lets it take part in the election.
+    /// Reserves the space for the state that the member has read.
     async fn accept_state(&mut self, state: Backup) -> Result<Backup, ServeError> {
         log::info!("read {} keys at revision {}", state.key_count(), state.revision());
         if self.is_restored() {
@@ -354,7 +366,7 @@ impl<'a> Takeover<'a> {
             self.reserve(state.snapshot_bytes())
                 .map_err(|error| cannot_write(self.config, error))?;
         }
-        self.view.set_loaded();
+        self.view.set_has_room();
         Ok(state)
     }
 
@@ -460,20 +472,23 @@ impl<'a> Takeover<'a> {
     }
 
     /// Returns whether the member is ready.
-    fn publish_pages(&self, is_loaded: bool) -> bool {
+    fn publish_pages(&self) -> bool {
         let is_forwarding = matches!(*self.clients.borrow(), Clients::Forward(_));
-        // Until its first answer or failure, a member may be part of a majority of etcd.
-        let is_unasked = |id: &u64| {
-            self.view.peer(*id) == Some(&protocol::Peer::Silent) && !self.failures.contains_key(id)
-        };
-        let has_asked_all = !self.members.keys().any(is_unasked);
-        let is_ready = is_loaded
+        let is_ready = self.view.report().stage != protocol::Stage::Loading
             && self.own_path.is_some()
             && !self.is_blocked()
-            && (is_forwarding || has_asked_all && self.view.needs_next_migration());
+            && (is_forwarding || self.has_asked_all() && self.view.needs_next_migration());
         self.pages
             .send_replace(Pages { is_ready, status: (!is_forwarding).then(|| self.status()) });
         is_ready
+    }
+
+    /// Until its first answer or failure, a member may be part of a majority of etcd, or have other keys.
+    fn has_asked_all(&self) -> bool {
+        let is_unasked = |id: &u64| {
+            self.view.peer(*id) == Some(&protocol::Peer::Silent) && !self.failures.contains_key(id)
+        };
+        !self.members.keys().any(is_unasked)
     }
 
     /// Whether the migration of further members would not help.

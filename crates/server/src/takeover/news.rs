@@ -13,6 +13,13 @@ impl Takeover<'_> {
                 self.view.set_reached(id, result.is_ok());
                 return self.failures.extend(result.err().map(|why| (id, why)));
             }
+            PeerEvent::Compared(id, is_equal) => {
+                self.compared.insert(id, true);
+                if let Some(is_equal) = is_equal {
+                    self.view.set_keys_equal(id, is_equal);
+                }
+                return;
+            }
             PeerEvent::ReachedBy { id, has_node } => {
                 if self.members.contains_key(&id) {
                     self.view.set_reached_by(id);
@@ -48,7 +55,18 @@ impl Takeover<'_> {
         if id == self.id {
             // Some networks do not let a machine reach its own public address.
             self.own_path.get_or_insert(Ok(()));
-        } else if self.members.contains_key(&id) {
+        } else if let Some(member) = self.members.get(&id) {
+            let has_files_of_etcd =
+                matches!(peer, protocol::Peer::Etcd | protocol::Peer::Waiting(_));
+            if has_files_of_etcd && !self.compared.contains_key(&id) {
+                self.compared.insert(id, false);
+                let hashes = self.hashes.clone();
+                self.tasks.spawn(hashes.follow(
+                    member.clone(),
+                    self.tls.clone(),
+                    self.news.clone(),
+                ));
+            }
             self.view.set_peer(id, peer);
         }
     }

@@ -4,6 +4,7 @@
 //! migrated member answers with its report. A handshake with the frames of Driftless follows, because a
 //! path that carries HTTP may not carry those.
 
+use super::hashes::{HASH_PATH, Hashes};
 use super::sockets::{Opened, connect, serve_connections, serve_page};
 use crate::config::Url;
 use crate::edge::ClientPort;
@@ -20,6 +21,7 @@ use http::{Request, Version};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, watch};
@@ -80,6 +82,8 @@ pub(super) enum PeerEvent {
     Silent(u64, String),
     /// The result of a handshake with it.
     Reached(u64, Result<(), String>),
+    /// Whether it has the same keys as this member. `None`: they could not be compared.
+    Compared(u64, Option<bool>),
     /// It has begun a handshake with this member.
     ReachedBy {
         id: u64,
@@ -144,18 +148,28 @@ pub(crate) async fn has_http_proxy(url: &str, tls: &Tls) -> bool {
 pub(super) async fn answer(
     port: ClientPort,
     own: watch::Receiver<PeerReport>,
+    hashes: Arc<Hashes>,
     news: mpsc::Sender<PeerEvent>,
 ) {
     serve_connections(&port, move |mut connection| {
-        let (own, news) = (own.clone(), news.clone());
+        let (own, hashes, news) = (own.clone(), hashes.clone(), news.clone());
         async move {
             // A frame begins with its length, whose highest byte is zero.
             if connection.fill_buf().await.ok()?.iter().take(4).any(|byte| *byte == 0) {
                 let (cluster_id, id) = (own.borrow().cluster_id, own.borrow().id);
                 return answer_handshake(connection, cluster_id, id, &news).await;
             }
-            let page =
-                move |path: &str, body: &[u8]| answer_question(&own.borrow(), &news, path, body);
+            let page = move |path: String, body: bytes::Bytes| {
+                let (own, hashes, news) = (own.clone(), hashes.clone(), news.clone());
+                async move {
+                    if path == HASH_PATH
+                        && let Some(reply) = hashes.answer(&body).await
+                    {
+                        return (200, reply);
+                    }
+                    answer_question(&own.borrow(), &news, &path, &body)
+                }
+            };
             serve_page(connection, false, page).await
         }
     })
@@ -267,7 +281,7 @@ async fn shake_hands(url: &str, tls: &Tls, cluster_id: u64, own: u64) -> io::Res
 }
 
 /// The first answer at one of these URLs, or the last failure.
-async fn at_any_url<'a, T, F: Future<Output = io::Result<T>>>(
+pub(super) async fn at_any_url<'a, T, F: Future<Output = io::Result<T>>>(
     urls: &'a [String],
     limit: Duration,
     ask: impl Fn(&'a str) -> F,
@@ -298,7 +312,12 @@ async fn get(url: &str, tls: &Tls, path: &str) -> io::Result<Option<String>> {
 }
 
 /// The body of the response, if that is JSON with the status 200. Fails only without a connection.
-async fn request(url: &str, tls: &Tls, head: Builder, body: String) -> io::Result<Option<String>> {
+pub(super) async fn request(
+    url: &str,
+    tls: &Tls,
+    head: Builder,
+    body: String,
+) -> io::Result<Option<String>> {
     // HTTP/1.0 needs no `Host`, which the URL of a Unix socket does not have.
     let head = head.version(Version::HTTP_10).header(CONTENT_LENGTH, body.len());
     let request = head.body(body.into()).map_err(io::Error::other)?;

@@ -66,7 +66,7 @@ pub(super) async fn forward(
     port: &ClientPort,
     mut clients: watch::Receiver<Clients>,
     connections_max: usize,
-    page: impl Fn(&str, &[u8]) -> (u16, String) + Clone + Send + Sync + 'static,
+    page: impl Fn(String, Bytes) -> std::future::Ready<(u16, String)> + Clone + Send + Sync + 'static,
 ) {
     let (mut connections, has_warned) = (JoinSet::new(), Arc::new(Once::new()));
     loop {
@@ -149,10 +149,10 @@ async fn open(socket: Socket, encryption: &Encryption) -> Option<Opened> {
 
 /// Serves one HTTP request. `page` gets its path with the query, and its body, and returns the status and
 /// the text of the response.
-pub(super) async fn serve_page(
+pub(super) async fn serve_page<F: Future<Output = (u16, String)> + Send + 'static>(
     mut connection: Opened,
     allows_http2: bool,
-    page: impl Fn(&str, &[u8]) -> (u16, String) + Clone + Send + Sync + 'static,
+    page: impl Fn(String, Bytes) -> F + Clone + Send + Sync + 'static,
 ) -> Option<()> {
     let respond = service_fn(move |request: Request<Incoming>| {
         let page = page.clone();
@@ -164,8 +164,8 @@ pub(super) async fn serve_page(
             }
             let body = Limited::new(body, BODY_BYTES_MAX).collect().await.ok();
             let body = body.map_or_default(http_body_util::Collected::to_bytes);
-            let (status, text) =
-                page(head.uri.path_and_query().map_or("", |it| it.as_str()), &body);
+            let path = head.uri.path_and_query().map_or_default(ToString::to_string);
+            let (status, text) = page(path, body).await;
             Response::builder().status(status).body(Full::new(Bytes::from(text)))
         }
     });

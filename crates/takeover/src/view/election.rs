@@ -49,6 +49,7 @@ impl<'a> Election<'a> {
 
     fn has_won(&self) -> bool {
         self.has_voted_for_me(self.own)
+            && self.view.has_trusted_keys(self.view.id, self.own)
             && Guard::MajorityOfVotes
                 .check(self.is_elected_by(|elector| self.has_voted_for_me(elector)))
     }
@@ -68,6 +69,7 @@ impl<'a> Election<'a> {
 
         asks_for_votes
             && self.has_vote_for(report)
+            && self.view.has_trusted_keys(candidate, report)
             && Guard::CandidateIsUpToDate.check(is_up_to_date)
             && Guard::MajorityBeforeVote.check(has_majority)
     }
@@ -95,7 +97,9 @@ impl<'a> Election<'a> {
 
     /// Among equal logs, that of a member which knows a change of members to be committed needs fewer majorities.
     fn best_candidate(&self) -> Option<u64> {
-        let candidates = self.electors.iter().filter(|(id, report)| report.may_lead(**id));
+        let candidates = self.electors.iter().filter(|(id, report)| {
+            report.may_lead(**id) && self.view.has_trusted_keys(**id, report)
+        });
         let (best, _) = candidates
             .max_by_key(|(id, report)| (report.log, Reverse(report.voters.len()), **id))?;
         Some(*best)

@@ -6,6 +6,7 @@
 
 mod election;
 mod join;
+mod keys;
 mod report;
 
 pub(crate) use report::is_majority;
@@ -93,6 +94,7 @@ impl View {
             offer,
             rejoins: clusters_with(&|last| last == Some(promise.last)),
             deleted: clusters_with(&|last| last.is_none()),
+            equal_keys: BTreeMap::new(),
             can_roll_back: files.rollback() != Rollback::Refuse,
         };
         Self {
@@ -142,7 +144,7 @@ impl View {
         self.has_room = true;
     }
 
-    /// Records that the member has read etcd's keys, and has reserved the disk space for them.
+    /// Records that the member has read etcd's keys, has tried to compare them, and has reserved the disk space for them.
     pub fn set_loaded(&mut self) {
         (self.own.stage, self.has_room) = (Stage::Loaded, true);
     }

@@ -5,6 +5,7 @@ use crate::guard::Guard;
 use crate::history::{Comparison, History, Successor};
 use crate::position::Position;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The report of a waiting member to the others. The promise in it is durable.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -31,6 +32,9 @@ pub struct Report {
     pub(crate) deleted: Vec<u64>,
     /// Whether a hand-back would accept it.
     pub(crate) can_roll_back: bool,
+    /// For each member whose keys it has compared with its own, whether they are equal.
+    #[serde(default)]
+    pub(crate) equal_keys: BTreeMap<u64, bool>,
 }
 
 /// The progress of a member that waits.
