@@ -115,6 +115,20 @@ impl Config {
         self.end.is_some_and(|end| end < seconds_since_1970(SystemTime::now()))
     }
 
+    /// The public keys of the authorities in the file.
+    pub(crate) fn authority_keys(&self) -> BTreeSet<Vec<u8>> {
+        let certificates =
+            self.material.authorities.get().into_iter().flat_map(|it| it.certificates());
+        let parsed = certificates.filter_map(|der| Certificate::parse(der));
+        parsed.map(|certificate| certificate.0.public_key().raw.to_vec()).collect()
+    }
+
+    /// Whether the revocation list has one of these certificates.
+    pub(crate) fn revokes(&self, presented: &[CertificateDer<'_>]) -> bool {
+        let mut parsed = presented.iter().filter_map(|der| Certificate::parse(der));
+        parsed.any(|it| self.material.requirements.revoked.contains(it.serial_number()))
+    }
+
     pub(crate) fn differences_from_go(&self) -> Vec<String> {
         self.material.authorities.get().map_or_else(Vec::new, |it| it.differences_from_go())
     }

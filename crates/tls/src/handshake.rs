@@ -4,6 +4,7 @@ use crate::certificate::Usage;
 use crate::config::Config;
 use crate::failure::TlsFailure;
 use crate::reload::Tls;
+use crate::revocation::Revocable;
 use crate::stream::TlsStream;
 use rustls::pki_types::ServerName;
 use rustls::{CommonState, HandshakeKind};
@@ -22,7 +23,7 @@ impl Tls {
     ) -> Result<TlsStream<S>, TlsFailure> {
         let config = self.config();
         let server = config.server.clone().ok_or(TlsFailure::NoCertificate)?;
-        let stream = TlsAcceptor::from(server).accept(socket).await?;
+        let stream = TlsAcceptor::from(server).accept(Revocable::new(socket)).await?;
         let (_, session) = stream.get_ref();
         verify_if_resumed(&config, session, Usage::Client)?;
         if self.options().check_client_address
@@ -30,7 +31,7 @@ impl Tls {
         {
             config.verified_addresses.check(address, certificate).await?;
         }
-        Ok(stream.into())
+        Ok(self.watch_revocations(stream.into()))
     }
 
     /// Opens a connection to the server at `authority`: `host:port`, or the path of a Unix socket.
@@ -47,11 +48,11 @@ impl Tls {
             .map_err(|_| TlsFailure::HostName(name.to_owned()))?;
         let config = self.config();
         let client = config.client(self.options()).map_err(TlsFailure::Load)?;
-        let stream = TlsConnector::from(client).connect(name, socket).await?;
+        let stream = TlsConnector::from(client).connect(name, Revocable::new(socket)).await?;
         if !self.options().accept_any_server {
             verify_if_resumed(&config, stream.get_ref().1, Usage::Server)?;
         }
-        Ok(stream.into())
+        Ok(self.watch_revocations(stream.into()))
     }
 }
 

@@ -31,6 +31,7 @@ mod path;
 mod pem;
 mod refusal;
 mod reload;
+mod revocation;
 #[cfg(feature = "self-signed")]
 mod self_signed;
 mod stream;
@@ -46,7 +47,8 @@ pub use config::Validity;
 pub use error::{FileProblem, FileRole, LoadError};
 pub use failure::TlsFailure;
 pub use options::{AllowedNames, IdentityFiles, TlsOptions};
-pub use reload::{Tls, differences_from_go};
+pub use reload::{Tls, client_authorities, differences_from_go, limits_names};
+pub use revocation::Revocable;
 #[cfg(feature = "self-signed")]
 pub use self_signed::{SelfSigned, self_signed};
 pub use stream::{Stream, TlsStream, common_name};

@@ -2,14 +2,17 @@
 
 use crate::config::Config;
 use crate::error::LoadError;
+use crate::options::AllowedNames;
 use crate::options::TlsOptions;
+use crate::stream::TlsStream;
 use crate::system::{FileVersion, file_version};
-use parking_lot::RwLock;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::{fmt, io, thread};
+use tokio::sync::watch;
 
 /// How often the files are checked. A changed file is loaded when the next check finds it unchanged,
 /// so that files are not loaded while they are written.
@@ -26,7 +29,7 @@ pub struct Tls {
 
 struct Shared {
     options: TlsOptions,
-    config: RwLock<Arc<Config>>,
+    config: watch::Sender<Arc<Config>>,
     /// The state of the files before they were loaded.
     loaded: Vec<FileState>,
     /// Whether a thread checks the files.
@@ -57,7 +60,7 @@ impl Tls {
 
     fn new(options: TlsOptions, renew: Option<Renew>) -> Result<Self, LoadError> {
         let loaded = file_states(&options.files());
-        let config = RwLock::new(Arc::new(Config::load(&options)?));
+        let config = watch::Sender::new(Arc::new(Config::load(&options)?));
         let is_watched = AtomicBool::new(false);
         Ok(Self { shared: Arc::new(Shared { options, config, loaded, is_watched, renew }) })
     }
@@ -97,7 +100,7 @@ impl Tls {
 
     /// When the certificates in use are valid. A certificate that is renewed automatically is left out.
     pub fn validities(&self) -> Vec<crate::Validity> {
-        let mut validities = self.shared.config.read().validities.clone();
+        let mut validities = self.shared.config.borrow().validities.clone();
         validities
             .retain(|it| self.shared.renew.is_none() || it.role != crate::FileRole::Certificate);
         validities
@@ -107,15 +110,36 @@ impl Tls {
         &self.shared.options
     }
 
+    /// Lets `stream` end when the certificate of its other side is revoked.
+    pub(crate) fn watch_revocations<S>(&self, mut stream: TlsStream<S>) -> TlsStream<S> {
+        let (socket, session) = stream.get_mut();
+        if self.options().revocation_file.is_some()
+            && let Some(presented) = session.peer_certificates()
+        {
+            socket.watch(presented, self.shared.config.subscribe());
+        }
+        stream
+    }
+
     /// The configuration for a new connection.
     pub(crate) fn config(&self) -> Arc<Config> {
-        self.shared.config.read().clone()
+        self.shared.config.borrow().clone()
     }
 }
 
 /// A sentence for each trusted authority of which Go, and so etcd, accepts more certificates.
 pub fn differences_from_go(tls: &Tls) -> Vec<String> {
-    tls.shared.config.read().differences_from_go()
+    tls.shared.config.borrow().differences_from_go()
+}
+
+/// The public keys of the authorities whose certificates admit a client. There are none if a client needs no certificate.
+pub fn client_authorities(tls: &Tls) -> BTreeSet<Vec<u8>> {
+    if tls.requires_client_certificate() { tls.config().authority_keys() } else { BTreeSet::new() }
+}
+
+/// Whether the certificate of the other side must have one of a list of names.
+pub fn limits_names(tls: &Tls) -> bool {
+    tls.options().allowed_names != AllowedNames::Any
 }
 
 impl fmt::Debug for Tls {
@@ -140,7 +164,7 @@ impl Watcher {
     fn check(&mut self) -> bool {
         let Some(shared) = self.shared.upgrade() else { return false };
         if let Some(renew) = &shared.renew
-            && shared.config.read().has_expired()
+            && shared.config.borrow().has_expired()
             && self.renewed.is_none_or(|renewed| renewed.elapsed() > RENEWAL_INTERVAL)
         {
             renew();
@@ -155,7 +179,7 @@ impl Watcher {
         self.loaded.clone_from(&self.seen);
         match Config::load(&shared.options) {
             Ok(config) => {
-                *shared.config.write() = Arc::new(config);
+                shared.config.send_replace(Arc::new(config));
                 let files: Vec<_> = self.files.iter().map(|file| file.to_string_lossy()).collect();
                 log::info!("new connections use the changed certificates: {}", files.join(", "));
             }

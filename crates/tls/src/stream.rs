@@ -2,13 +2,14 @@
 
 use crate::certificate::Certificate;
 use crate::failure::TlsFailure;
+use crate::revocation::Revocable;
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// An encrypted stream over the stream `S`.
-pub type TlsStream<S> = tokio_rustls::TlsStream<S>;
+pub type TlsStream<S> = tokio_rustls::TlsStream<Revocable<S>>;
 
 /// The common name in the verified certificate of the other side.
 pub fn common_name<S>(stream: &TlsStream<S>) -> Option<String> {
@@ -29,7 +30,7 @@ impl<S> Stream<S> {
     pub fn get_ref(&self) -> &S {
         match self {
             Self::Plain(stream) => stream,
-            Self::Tls(stream) => stream.get_ref().0,
+            Self::Tls(stream) => &stream.get_ref().0.socket,
         }
     }
 
@@ -37,7 +38,7 @@ impl<S> Stream<S> {
     pub fn get_mut(&mut self) -> &mut S {
         match self {
             Self::Plain(stream) => stream,
-            Self::Tls(stream) => stream.get_mut().0,
+            Self::Tls(stream) => &mut stream.get_mut().0.socket,
         }
     }
 

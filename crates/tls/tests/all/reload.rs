@@ -106,3 +106,33 @@ async fn changed_files_are_used_for_new_connections() {
     .await;
     assert!(!accepts(&server, &first).await);
 }
+
+#[tokio::test]
+async fn only_the_open_connections_of_a_revoked_certificate_end() {
+    let directory = tempfile::tempdir().unwrap();
+    let authority = Authority::new(directory.path());
+    let issued = ["server", "stolen", "other"].map(|name| authority.issue(name, &["server.test"]));
+    let [server, stolen, other] = issued.each_ref().map(|issued| {
+        let mut options =
+            TlsOptions::mutual(&issued.certificate, &issued.key, authority.certificate());
+        options.revocation_file = Some(authority.revoke(&[]));
+        Tls::load(options).unwrap()
+    });
+    server.reload_changed_files().unwrap();
+    let connect = async |client: &Tls| {
+        let (near, far) = duplex(64 << 10);
+        let (called, served) =
+            tokio::join!(client.connect(near, "server.test:1"), server.accept(far, None));
+        (called.unwrap(), served.unwrap())
+    };
+    let (_reading_client, mut reading) = connect(&stolen).await;
+    let (_writing_client, mut writing) = connect(&stolen).await;
+    let (mut other_client, mut kept) = connect(&other).await;
+
+    let revoke = async { authority.revoke(&[&issued[1]]) };
+    let (read, _) = tokio::join!(reading.read_u8(), revoke);
+    assert!(read.unwrap_err().to_string().contains("revoked"));
+    assert!(writing.write_all(b"secret").await.is_err());
+    kept.write_all(b"x").await.unwrap();
+    assert_eq!(other_client.read_u8().await.unwrap(), b'x');
+}
