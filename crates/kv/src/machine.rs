@@ -51,6 +51,9 @@ enum Pace {
 /// and hashes of values in comparisons.
 const VERSION: u32 = 5;
 
+/// From this version of the members' protocol on, a transaction whose response would be too large writes nothing.
+const MEASURES_FIRST: u16 = 5;
+
 /// Measures batches. The store has no clock of its own.
 struct BatchTimer {
     clock: Box<dyn Fn() -> Duration + Send + Sync>,
@@ -65,6 +68,8 @@ pub struct Store {
     saved_bytes: AtomicU64,
     /// The commands of the next batch whose clients wait at this member. `None`: all.
     awaited: Option<Vec<usize>>,
+    /// The protocol on which the members have agreed.
+    protocol: u16,
 }
 
 impl Store {
@@ -80,7 +85,13 @@ impl Store {
     /// maximum. For tests: small segments are released more often.
     pub fn with_segment_bytes(segment_bytes: usize) -> Self {
         let shared = Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes));
-        Self { shared, batch_timer: None, saved_bytes: AtomicU64::new(0), awaited: None }
+        Self {
+            shared,
+            batch_timer: None,
+            saved_bytes: AtomicU64::new(0),
+            awaited: None,
+            protocol: 0,
+        }
     }
 
     pub(crate) fn from_state(state: StoreState, eviction: Option<Eviction>) -> Self {
@@ -89,7 +100,7 @@ impl Store {
         if let Some(eviction) = eviction {
             shared.eviction.get_or_init(|| eviction).has_state.store(true, Ordering::Relaxed);
         }
-        Self { shared, batch_timer: None, saved_bytes, awaited: None }
+        Self { shared, batch_timer: None, saved_bytes, awaited: None, protocol: 0 }
     }
 
     /// Calls `hook` after each batch, with its duration by `clock` and the number of its commands.
@@ -218,7 +229,7 @@ impl Store {
                 RwLockWriteGuard::bump(&mut state);
             }
             let is_awaited = awaited.as_mut().is_none_or(|it| it.next_if_eq(&&n).is_some());
-            replies.push(apply(&mut state, command, is_awaited));
+            replies.push(apply(&mut state, command, is_awaited, self.protocol >= MEASURES_FIRST));
             if std::mem::take(&mut state.is_cleared) {
                 self.shared.generation.fetch_add(1, Ordering::Release);
             }
@@ -283,6 +294,10 @@ impl StateMachine for Store {
 
     fn use_awaited(&mut self, commands: Vec<usize>) {
         self.awaited = Some(commands);
+    }
+
+    fn use_protocol(&mut self, protocol: u16) {
+        self.protocol = protocol;
     }
 
     fn newest_version(&self) -> u32 {

@@ -18,7 +18,7 @@ use crate::command::{MemberAttributes, RangeRequest, TxnRequest};
 use crate::cost::{self, Budget};
 use crate::key_value::RangeEnd;
 use crate::point::PointResponse;
-use crate::range::Scan;
+use crate::range::{Scan, ScanAccess};
 use crate::range_parts::RangeParts;
 use crate::reply::{RangeResponse, ReadError, TxnResponse};
 use crate::shared::{LOCK_TIMEOUT, Pin, RevisionHook, Shared};
@@ -425,16 +425,26 @@ fn scan_in_steps<'r>(
     revision: i64,
     proceed: &mut dyn FnMut() -> bool,
 ) -> Option<Scan<'r>> {
-    let mut scan = Scan::new(request);
-    while !pin.is_outdated() {
-        if scan.step(state, read_at(state, revision)).is_break() {
-            return Some(scan);
-        }
-        // With unfair unlocking, a long read would block the writer.
-        RwLockReadGuard::unlocked_fair(state, || {
-            scan.end_step();
-            proceed().then_some(())
-        })?;
+    Scan::new(request).run(&mut PinnedAccess { state, pin, revision, proceed })
+}
+
+struct PinnedAccess<'a, 'l> {
+    state: &'a mut RwLockReadGuard<'l, StoreState>,
+    pin: &'a Pin,
+    revision: i64,
+    proceed: &'a mut dyn FnMut() -> bool,
+}
+
+impl ScanAccess for PinnedAccess<'_, '_> {
+    fn state(&self) -> Option<(&StoreState, At)> {
+        (!self.pin.is_outdated()).then(|| (&**self.state, read_at(self.state, self.revision)))
     }
-    None
+
+    fn between_steps(&mut self, work: impl FnOnce()) -> Option<()> {
+        // With unfair unlocking, a long read would block the writer.
+        RwLockReadGuard::unlocked_fair(self.state, || {
+            work();
+            (self.proceed)().then_some(())
+        })
+    }
 }

@@ -138,11 +138,8 @@ pub enum ApplyError {
     /// The change of users and roles is invalid, or the user may not execute the command.
     #[error("{0}")]
     Auth(AuthError),
-    /// The ranges of a transaction return too much. Its writes were executed.
-    #[error(
-        "the response is too large (writes of the transaction were executed): read fewer keys in \
-         a transaction"
-    )]
+    /// The ranges of a transaction would return too much.
+    #[error("the response is too large: read fewer keys in a transaction")]
     ResponseTooLarge,
     /// A standby cluster accepts only the changes of its source.
     #[error("this cluster is a standby of another one, and accepts only its changes")]

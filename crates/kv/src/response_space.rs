@@ -19,7 +19,12 @@ pub(crate) struct ListSize {
 impl ListSize {
     pub(crate) fn of(record: &Record<'_>, with_value: bool) -> Self {
         let value = record.value.filter(|_| with_value).unwrap_or_default();
-        Self { count: 1, payload_bytes: record.key.len() + value.len() }
+        Self::of_one(record.key.len() + value.len())
+    }
+
+    /// One version whose key and value have this size.
+    pub(crate) fn of_one(payload_bytes: usize) -> Self {
+        Self { count: 1, payload_bytes }
     }
 
     pub(crate) fn of_copies(kvs: &[KeyValue]) -> Self {

@@ -356,6 +356,20 @@ pub trait StateMachine: Send + 'static {
     /// does. It must tell such a state from data that it has not written itself, and never erase that.
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError>;
 
+    /// Whether the state machine keeps its files where [`StateMachine::use_directory`] says. A host then refuses it.
+    fn needs_directory() -> bool
+    where
+        Self: Sized,
+    {
+        false
+    }
+
+    /// Like [`StateMachine::use_version`], for the version of the protocol between the members.
+    #[doc(hidden)]
+    fn use_protocol(&mut self, protocol: u16) {
+        let _ = protocol;
+    }
+
     /// Lets the server's store keep its values out of its snapshots. It must return the same kind each time.
     #[doc(hidden)]
     fn checkpoint_files(&mut self) -> Option<&mut dyn CheckpointFiles> {

@@ -4,6 +4,7 @@ mod alarms;
 mod compact;
 mod leases;
 mod renewal;
+mod response_size;
 mod standby;
 mod txn;
 
@@ -25,10 +26,16 @@ pub(crate) type Decoded = Result<(Command, Option<Caller>), DecodeError>;
 /// Stands for a reply that is too long to be kept for a retry.
 static OMITTED_REPLY: [u8; KEPT_REPLY_BYTES_MAX + 1] = [0; KEPT_REPLY_BYTES_MAX + 1];
 
-/// Returns the encoded reply. A long one is built only if a client of this member awaits it.
-pub(crate) fn apply(state: &mut StoreState, command: Decoded, is_awaited: bool) -> Bytes {
+/// Returns the encoded reply. A long one is built only if a client of this member awaits it. Unless it
+/// `measures_first`, a transaction writes although its response is too large, as old logs require.
+pub(crate) fn apply(
+    state: &mut StoreState,
+    command: Decoded,
+    is_awaited: bool,
+    measures_first: bool,
+) -> Bytes {
     let mut space = ResponseSpace::new(is_awaited);
-    let reply = execute(state, command, &mut space);
+    let reply = execute(state, command, &mut space, measures_first);
     if space.is_omitted() && reply.0.is_ok() {
         Bytes::from_static(&OMITTED_REPLY)
     } else {
@@ -36,7 +43,12 @@ pub(crate) fn apply(state: &mut StoreState, command: Decoded, is_awaited: bool) 
     }
 }
 
-fn execute(state: &mut StoreState, command: Decoded, space: &mut ResponseSpace) -> Reply {
+fn execute(
+    state: &mut StoreState,
+    command: Decoded,
+    space: &mut ResponseSpace,
+    measures_first: bool,
+) -> Reply {
     let Ok((command, caller)) = command else {
         return Reply(Err(ApplyError::Malformed));
     };
@@ -54,7 +66,7 @@ fn execute(state: &mut StoreState, command: Decoded, space: &mut ResponseSpace) 
         Command::DeleteRange(delete) => {
             Ok(Response::DeleteRange(state.apply_delete_range(&delete, space)))
         }
-        Command::Txn(txn) => state.apply_txn(&txn, space).map(Response::Txn),
+        Command::Txn(txn) => state.apply_txn(&txn, space, measures_first).map(Response::Txn),
         Command::Compact(compact) => state.compact(compact.revision).map(Response::Compact),
         Command::Publish(attributes) => {
             state.members.insert(attributes.id, attributes);

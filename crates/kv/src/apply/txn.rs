@@ -53,11 +53,16 @@ impl StoreState {
         &mut self,
         txn: &TxnRequest,
         space: &mut ResponseSpace,
+        measures_first: bool,
     ) -> Result<TxnResponse, ApplyError> {
         let mut path = Vec::new();
         self.decide(txn, &mut path);
         self.check_puts(txn, &mut path.iter())?;
         self.check_ranges(txn, &mut path.iter())?;
+        if measures_first && self.would_return_too_much(txn, &path) {
+            return Err(ApplyError::ResponseTooLarge);
+        }
+
         let mut revision = self.begin();
         let mut response = self.run_txn(&mut revision, txn, &mut path.iter(), space);
         self.operations.add_txn(txn, &response);
@@ -285,11 +290,11 @@ fn run_reads<'p>(
     TxnResponse { revision: 0, succeeded, responses: responses.collect() }
 }
 
-fn branch(txn: &TxnRequest, succeeded: bool) -> &[RequestOp] {
+pub(super) fn branch(txn: &TxnRequest, succeeded: bool) -> &[RequestOp] {
     if succeeded { &txn.success } else { &txn.failure }
 }
 
-fn next<'p>(path: &mut impl Iterator<Item = &'p bool>) -> bool {
+pub(super) fn next<'p>(path: &mut impl Iterator<Item = &'p bool>) -> bool {
     *path.next().expect("the path has one element for each transaction")
 }
 

@@ -2,7 +2,9 @@
 //!
 //! A scan consists of limited steps, between which the writer can get the lock. Within a
 //! transaction that writes, it is a single step. It visits only the keys that it needs for the response,
-//! and the index counts the others.
+//! and the index counts the others. `sorted.rs` has the long scans that must sort more keys than they return.
+
+mod sorted;
 
 use crate::command::{RangeRequest, SortOrder, SortTarget};
 use crate::key_value::{KeyValue, RangeEnd};
@@ -59,12 +61,62 @@ impl StoreState {
         if request.range_end.is_empty() {
             return self.range_point(request, at, header_revision);
         }
-        let mut scan = Scan::new(request);
-        while scan.step(self, at).is_continue() {
-            scan.end_step();
-        }
-        scan.finish(header_revision)
+        let scan = Scan::new(request).run(&mut KeptLock { state: self, at });
+        scan.expect("nothing interrupts it").finish(header_revision)
     }
+}
+
+/// The access of a scan to one revision of the store.
+pub(crate) trait ScanAccess {
+    /// The store for the next step. `None` if the revision is gone.
+    fn state(&self) -> Option<(&StoreState, At)>;
+
+    /// Does the `work` between two steps, without the lock if possible. `None` if the scan is given up.
+    fn between_steps(&mut self, work: impl FnOnce()) -> Option<()>;
+}
+
+/// The access within a transaction.
+struct KeptLock<'s> {
+    state: &'s StoreState,
+    at: At,
+}
+
+impl ScanAccess for KeptLock<'_> {
+    fn state(&self) -> Option<(&StoreState, At)> {
+        Some((self.state, self.at))
+    }
+
+    fn between_steps(&mut self, work: impl FnOnce()) -> Option<()> {
+        work();
+        Some(())
+    }
+}
+
+/// An upper bound for the part of the result of `request` that consists of unchanged keys, once up to `changed_keys`
+/// keys have been written or deleted. `is_changed` names them. Without changes, it is the size of the result.
+pub(crate) fn measure_after_changes(
+    state: &StoreState,
+    at: At,
+    request: &RangeRequest,
+    changed_keys: usize,
+    is_changed: impl Fn(&[u8]) -> bool,
+) -> ListSize {
+    let scan = Scan::new(request);
+    if changed_keys == 0 {
+        return scan.measure(state, at);
+    }
+
+    let mut limit = scan.limit();
+    let mut widened = request.clone();
+    if let Some(limit) = &mut limit {
+        if scan.sort.is_some() && scan.wanted != usize::MAX {
+            // The result is sorted after the limit has applied, and then lacks one of these keys.
+            widened.sort_target = SortTarget::Key;
+            *limit = limit.saturating_add(1);
+        }
+        widened.limit = i64::try_from(limit.saturating_add(changed_keys)).unwrap_or(i64::MAX);
+    }
+    Scan::new(&widened).measure_except(state, at, limit, is_changed)
 }
 
 /// A range request in progress.
@@ -159,9 +211,21 @@ impl<'a> Scan<'a> {
 
     /// The size of the response, or any size beyond the limit of responses. No key or value is copied.
     pub(crate) fn measure(&self, state: &StoreState, at: At) -> ListSize {
+        self.measure_except(state, at, self.limit(), |_| false)
+    }
+
+    /// Like [`Scan::measure`], for the first `limit` keys that are not excluded.
+    fn measure_except(
+        &self,
+        state: &StoreState,
+        at: At,
+        limit: Option<usize>,
+        is_excluded: impl Fn(&[u8]) -> bool,
+    ) -> ListSize {
         let (arena, request) = (&state.versioned.arena, self.request);
-        let limit =
-            usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
+        let limit = limit.unwrap_or(usize::MAX);
+        let counts =
+            |record: &Record<'_>| matches_filters(request, record) && !is_excluded(record.key);
         let sort = self.sort.filter(|_| limit != usize::MAX);
         let keep_first = |candidates: &mut Vec<Location>| {
             if let Some(sort) = sort {
@@ -177,8 +241,7 @@ impl<'a> Scan<'a> {
         let mut found = 0;
         self.preview(state, at, |entry| {
             let visible = state.versioned.visible(entry, at);
-            let Some(location) = visible.filter(|it| matches_filters(request, &arena.record(*it)))
-            else {
+            let Some(location) = visible.filter(|it| counts(&arena.record(*it))) else {
                 return Some(());
             };
             found += 1;
@@ -202,7 +265,11 @@ impl<'a> Scan<'a> {
 
     /// The limit, if the scan must find the first keys in another order among all of the range.
     fn sorted_limit(&self) -> Option<usize> {
-        usize::try_from(self.request.limit).ok().filter(|it| *it > 0 && self.wanted == usize::MAX)
+        self.limit().filter(|_| self.wanted == usize::MAX)
+    }
+
+    fn limit(&self) -> Option<usize> {
+        usize::try_from(self.request.limit).ok().filter(|limit| *limit > 0)
     }
 
     /// The key at which the scan begins. A request for the last keys of a range skips most others.
@@ -253,6 +320,20 @@ impl<'a> Scan<'a> {
             state.index.get(&state.versioned, &[prefix, name.as_bytes()].concat())
         };
         Some((found.iter().filter_map(entry).collect(), queue.len()))
+    }
+
+    /// Executes all steps. `None` if the scan is given up.
+    pub(crate) fn run(mut self, access: &mut impl ScanAccess) -> Option<Self> {
+        loop {
+            let (state, at) = access.state()?;
+            if self.step(state, at).is_break() {
+                return Some(self);
+            }
+            if self.sort.is_some() && (self.limit().is_some() || self.request.keys_only) {
+                return Self::new(self.request).run_sorted(access);
+            }
+            access.between_steps(|| self.collect())?;
+        }
     }
 
     /// Executes a step. Returns `Break` at the end.
@@ -314,21 +395,6 @@ impl<'a> Scan<'a> {
     /// Reads the evicted values of the last step. Returns false if it would have to wait for one.
     pub(crate) fn load_if_cached(&mut self) -> bool {
         self.copier.load_if_cached()
-    }
-
-    /// Completes a step. To be called between steps, without the lock. From a sorted scan, it removes keys
-    /// that the limit will exclude.
-    pub(crate) fn end_step(&mut self) {
-        self.collect();
-        let Ok(limit) = usize::try_from(self.request.limit) else { return };
-        if limit == 0 || self.sort.is_none() {
-            return;
-        }
-        let surplus = self.kvs.get((limit + 1).saturating_mul(2)..).unwrap_or_default();
-        if surplus.len() > STEP_KEYS || ListSize::of_copies(surplus).bytes() > STEP_BYTES {
-            self.sort();
-            self.kvs.truncate(limit + 1);
-        }
     }
 
     /// Sorts the collected keys. Equal ones stay in the order of the keys.

@@ -1,6 +1,7 @@
 //! Random histories of so many keys that reads use the counts and the queues of the index, and watchers both
 //! ways to their events. The answers must match the model, also after a restore.
 
+use crate::eviction::{evicting, transfer_all};
 use crate::model::Model;
 use crate::random::Random;
 use crate::support::{apply, delete, put, range, snapshot, then};
@@ -128,4 +129,47 @@ fn a_watcher_of_many_keys_passes_long_stretches_without_events() {
     let second = read(first.next_revision);
     assert_eq!((second.revisions.len(), second.next_revision), (1, 5_004));
     assert_eq!(read(2).revisions[0].events.len(), 5_000, "a revision is never divided");
+}
+
+/// The values have long prefixes in common, and many are equal. A scan needs several steps for them.
+#[test]
+fn long_sorted_reads_match_the_model() {
+    for seed in 0..3 {
+        let mut random = Random(seed);
+        let mut store = if seed == 0 { Store::new() } else { evicting(4096, 8192).0 };
+        let (reader, mut model) = (store.reader(), Model::new());
+        for _ in 0..2500 {
+            let mut part =
+                || random.pick(&["", "a", "b", "\0"]).repeat(random.pick(&[1, 15, 16, 17, 40]));
+            let value = [part(), part(), part()].concat();
+            let command = Command::Put(put(&format!("k{:04}", random.below(2000)), &value));
+            assert_eq!(apply(&mut store, command.clone()), model.apply(&command));
+        }
+
+        transfer_all(&store);
+        for _ in 0..60 {
+            let targets = [
+                SortTarget::Value,
+                SortTarget::Value,
+                SortTarget::Mod,
+                SortTarget::Version,
+                SortTarget::Key,
+            ];
+            let request = RangeRequest {
+                limit: random.pick(&[0, 1, 7, 600]),
+                revision: random.pick(&[0, 2000]),
+                sort_target: random.pick(&targets),
+                sort_order: random.pick(&[SortOrder::None, SortOrder::Ascend, SortOrder::Descend]),
+                keys_only: random.one_in(2),
+                min_mod_revision: random.pick(&[0, 0, 900]),
+                ..range("k", "l")
+            };
+            let found = reader.range(&request).map_err(ApplyError::from);
+            assert_eq!(found, model.range(&request), "{request:?}, seed {seed}");
+
+            let txn =
+                Command::Txn(then(vec![RequestOp::Put(put("k0", "a")), RequestOp::Range(request)]));
+            assert_eq!(apply(&mut store, txn.clone()), model.apply(&txn), "{txn:?}, seed {seed}");
+        }
+    }
 }

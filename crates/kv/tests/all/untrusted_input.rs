@@ -5,10 +5,11 @@ use crate::checksums::correct_checksums;
 use crate::eviction::evicting;
 use crate::model::Model;
 use crate::random::Random;
-use crate::support::{apply, do_compact, do_put, put, range, snapshot, then};
+use crate::support::{apply, delete, do_compact, do_put, put, range, snapshot, then};
 use bytes::Bytes;
 use driftless_kv::{
-    ApplyError, Command, DecodeError, ReadError, Reply, RequestOp, Store, TXN_DEPTH_MAX,
+    ApplyError, Command, DecodeError, RangeRequest, ReadError, Reply, RequestOp, Store,
+    TXN_DEPTH_MAX,
 };
 use driftless_machine::{AppliedPosition, Batch, RestoreError, StateMachine};
 
@@ -250,7 +251,33 @@ fn a_transaction_cannot_return_a_large_value_any_number_of_times() {
     let read = store.reader().txn(&then(operations.clone()));
     assert_eq!(read, Some(Err(ReadError::ResponseTooLarge)));
     operations.push(RequestOp::Put(put("small", "v")));
-    let written = apply(&mut store, Command::Txn(then(operations)));
-    assert_eq!(written, Err(ApplyError::ResponseTooLarge));
-    assert_eq!(store.reader().key_count(), 2, "its writes are executed");
+    for (protocol, keys) in [(5, 1), (4, 2)] {
+        store.use_protocol(protocol);
+        let written = apply(&mut store, Command::Txn(then(operations.clone())));
+        assert_eq!(written, Err(ApplyError::ResponseTooLarge));
+        assert_eq!(store.reader().key_count(), keys, "with protocol {protocol}");
+    }
+}
+
+#[test]
+fn the_size_of_a_response_includes_the_earlier_writes_of_its_transaction() {
+    let large = "v".repeat(1 << 20);
+    let first = RangeRequest { limit: 1, ..range("a", "z") };
+    for (write, read, fits) in [
+        (RequestOp::Put(put("new", &large)), range("new", ""), false),
+        (RequestOp::Put(put("large", "small")), range("large", ""), true),
+        (RequestOp::DeleteRange(delete("large", "")), range("a", "z"), true),
+        (RequestOp::DeleteRange(delete("first", "")), first.clone(), false),
+        (RequestOp::DeleteRange(delete("other", "")), first, true),
+    ] {
+        let mut store = Store::new();
+        store.use_protocol(5);
+        do_put(&mut store, "first", "v");
+        let revision = do_put(&mut store, "large", &large);
+
+        let mut operations = vec![write.clone()];
+        operations.extend(vec![RequestOp::Range(read); 300]);
+        assert_eq!(apply(&mut store, Command::Txn(then(operations))).is_ok(), fits, "{write:?}");
+        assert!(fits || store.reader().revision() == revision, "{write:?}");
+    }
 }

@@ -38,7 +38,9 @@ impl Replay {
                 return Err(StopReason::WithoutData(placeholder));
             }
             self.0.begin_batch(prepared.through, prepared.admitted, prepared.commands.clone());
-            machine.use_version(self.0.members().agreed().machine);
+            let agreed = self.0.members().agreed();
+            machine.use_version(agreed.machine);
+            machine.use_protocol(agreed.protocol.0);
             if let Some(tick) = self.0.ticks.first() {
                 machine.use_tick(tick);
             }

@@ -95,13 +95,14 @@ pub fn applied_position(position: Position) -> AppliedPosition {
 
 /// Returns a function that tells the state machine the conditions of the next batch.
 fn announce<M: StateMachine>(node: &Node) -> impl FnOnce(&mut M) + Send + use<M> {
-    let version = node.agreed_versions().machine;
+    let agreed = node.agreed_versions();
     let (tick, later_ticks) = (node.applier.ticks.first(), node.applier.ticks.later());
     let reply_bytes_max = node.reply_bytes_max();
     let awaited = node.applier.commands_of(node.requests.proposals.session());
     move |machine| {
         machine.use_awaited(awaited);
-        machine.use_version(version);
+        machine.use_version(agreed.machine);
+        machine.use_protocol(agreed.protocol.0);
         machine.use_reply_limit(reply_bytes_max);
         if let Some(tick) = tick {
             machine.use_tick(tick);

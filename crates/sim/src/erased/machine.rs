@@ -100,6 +100,10 @@ macro_rules! forward_to_inner {
             self.inner.use_version(version);
         }
 
+        fn use_protocol(&mut self, protocol: u16) {
+            self.inner.use_protocol(protocol);
+        }
+
         fn time_since(&self) -> Option<u32> {
             self.inner.time_since()
         }
@@ -162,6 +166,10 @@ macro_rules! forward_to_inner {
 
         fn metrics(_: &AnyReader) -> Vec<(&'static str, &'static str, f64)> {
             unreachable!("a simulation has no metrics")
+        }
+
+        fn needs_directory() -> bool {
+            unreachable!("a simulation has no builder")
         }
 
         fn takes_any_bytes() -> bool {

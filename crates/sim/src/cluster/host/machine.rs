@@ -114,6 +114,10 @@ impl StateMachine for SharedMachine {
         machine.use_version(version.min(machine.newest_version()));
     }
 
+    fn use_protocol(&mut self, protocol: u16) {
+        self.lock().machine.use_protocol(protocol);
+    }
+
     fn time_since(&self) -> Option<u32> {
         self.lock().machine.time_since()
     }
