@@ -43,6 +43,9 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     /// The disk of a member in a simulation.
     type TestDisk: TestDisk<A>;
 
+    /// Whether the state is in files.
+    const HAS_FILES: bool = false;
+
     /// The state before [`Store::open`].
     fn empty() -> A;
 

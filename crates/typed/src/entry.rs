@@ -13,6 +13,7 @@ const COMMAND: u8 = 0;
 const REQUEST: u8 = 1;
 const OPEN: u8 = 2;
 const ANNOUNCE: u8 = 3;
+const REQUEST_WITH_ID: u8 = 4;
 
 /// A flag that may follow the limits in an entry of kind `OPEN`. Members of protocol 3 ignore it.
 const MAKES_ROOM: u8 = 1;
@@ -69,6 +70,8 @@ pub enum Entry<'a> {
         writer: u32,
         /// `None` for a call in a member's own process, which the node applies once.
         origin: Option<Origin>,
+        /// For a request with an ID: a hash of the command as `writer` decodes it. Since protocol 5.
+        fingerprint: Option<u64>,
         /// The encoded command.
         command: &'a [u8],
     },
@@ -96,18 +99,26 @@ pub enum Entry<'a> {
 
 impl<'a> Entry<'a> {
     /// The most bytes that an entry adds to a command.
-    pub(crate) const HEADER_BYTES_MAX: usize = 6 + Origin::BYTES;
+    pub(crate) const HEADER_BYTES_MAX: usize = 6 + Origin::BYTES + 8;
 
     /// Encodes the entry.
     pub fn encode(&self) -> Bytes {
         let mut out = Vec::new();
         match self {
-            Self::Command { writer, origin, command } => {
+            Self::Command { writer, origin, fingerprint, command } => {
+                let (kind, origin_bytes) = match (origin, fingerprint) {
+                    (None, _) => (COMMAND, 0),
+                    (Some(_), None) => (REQUEST, Origin::BYTES),
+                    (Some(_), Some(_)) => (REQUEST_WITH_ID, Origin::BYTES + 8),
+                };
                 // Without spare capacity, `Bytes` needs no second allocation.
-                out.reserve_exact(6 + origin.map_or(0, |_| Origin::BYTES) + command.len());
-                out.put_slice(&[FORMAT, if origin.is_some() { REQUEST } else { COMMAND }]);
+                out.reserve_exact(6 + origin_bytes + command.len());
+                out.put_slice(&[FORMAT, kind]);
                 out.put_u32_le(*writer);
-                origin.inspect(|origin| origin.put(&mut out));
+                if let Some(origin) = origin {
+                    origin.put(&mut out);
+                    out.extend(fingerprint.iter().flat_map(|hash| hash.to_le_bytes()));
+                }
                 out.put_slice(command);
             }
             Self::Open { timeout_us, sessions_max, makes_room, is_plain } => {
@@ -136,10 +147,12 @@ impl<'a> Entry<'a> {
     pub fn decode(bytes: &'a [u8]) -> Option<Self> {
         let (&[FORMAT, kind], mut rest) = bytes.split_first_chunk()? else { return None };
         match kind {
-            COMMAND | REQUEST => {
+            COMMAND | REQUEST | REQUEST_WITH_ID => {
                 let writer = rest.try_get_u32_le().ok()?;
-                let origin = if kind == REQUEST { Some(Origin::take(&mut rest)?) } else { None };
-                Some(Self::Command { writer, origin, command: rest })
+                let origin = if kind == COMMAND { None } else { Some(Origin::take(&mut rest)?) };
+                let fingerprint =
+                    if kind == REQUEST_WITH_ID { Some(rest.try_get_u64_le().ok()?) } else { None };
+                Some(Self::Command { writer, origin, fingerprint, command: rest })
             }
             OPEN => {
                 let timeout_us = rest.try_get_u64_le().ok()?;

@@ -319,6 +319,10 @@ impl<A: Backend> StateMachine for Typed<A> {
         self.initial.clone()
     }
 
+    fn needs_directory() -> bool {
+        A::Store::HAS_FILES
+    }
+
     fn takes_any_bytes() -> bool {
         false
     }

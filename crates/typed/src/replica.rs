@@ -9,7 +9,7 @@ use crate::entry::{failed, replied_in, succeeded_in};
 use crate::error::CallError;
 use crate::feed::{Emitted, Feed, Held};
 use crate::panics::{applying, catching};
-use crate::sessions::Sessions;
+use crate::sessions::{Fingerprint, Sessions};
 use crate::stored::{Stored, decode, foreign};
 use bytes::Bytes;
 use driftless_machine::{Failure, ReplyDigest, Tick};
@@ -199,8 +199,10 @@ impl<A: BackendTypes> Replica<A> {
     ) -> Result<Bytes, String> {
         let now_us = micros(self.agenda.elapsed());
         match Entry::decode(entry).ok_or_else(|| foreign("command"))? {
-            Entry::Command { writer, origin, command } => {
-                if let Some(Err(result)) = origin.map(|origin| self.sessions.admit(origin, now_us))
+            Entry::Command { writer, origin, fingerprint, command } => {
+                let fingerprint = fingerprint.map(|hash| Fingerprint { writer, hash });
+                if let Some(origin) = origin
+                    && let Err(result) = self.sessions.admit(origin, fingerprint, now_us)
                 {
                     return Ok(result);
                 }
@@ -218,7 +220,7 @@ impl<A: BackendTypes> Replica<A> {
                         failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}")))
                     }
                 };
-                origin.inspect(|origin| self.sessions.record(*origin, result.clone()));
+                origin.inspect(|origin| self.sessions.record(*origin, fingerprint, result.clone()));
                 Ok(result)
             }
             Entry::Open { timeout_us, sessions_max, makes_room, is_plain } => {

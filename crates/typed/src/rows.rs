@@ -16,6 +16,8 @@ pub(crate) enum Key {
     /// An applied request, with its reply.
     Record(u64),
     Timer(u64, u64),
+    /// The hash of the command of a record.
+    Fingerprint(u64),
 }
 
 impl Key {
@@ -26,6 +28,7 @@ impl Key {
             Self::Session(id) => (2, &[id]),
             Self::Record(number) => (3, &[number]),
             Self::Timer(due_us, number) => (4, &[due_us, number]),
+            Self::Fingerprint(number) => (5, &[number]),
         };
         [kind].into_iter().chain(numbers.iter().flat_map(|it| it.to_be_bytes())).collect()
     }
@@ -39,6 +42,7 @@ impl Key {
             2 => Self::Session(number()?),
             3 => Self::Record(number()?),
             4 => Self::Timer(number()?, number()?),
+            5 => Self::Fingerprint(number()?),
             _ => return None,
         })
     }

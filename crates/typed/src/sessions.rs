@@ -31,6 +31,9 @@ pub(crate) struct Sessions {
     expiries: BTreeSet<(u64, u64)>,
     /// The applied requests, oldest first.
     records: BTreeMap<u64, Record>,
+    /// The commands of the records with a request ID. Members of protocol 4 know no such field.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    fingerprints: BTreeMap<u64, Fingerprint>,
     recorded: u64,
     /// The records below this one have lost their replies.
     replies_from: u64,
@@ -56,6 +59,20 @@ struct Session {
 /// The session, the sequence number and the reply. A tuple, because snapshots contain many.
 #[derive(Clone, Serialize, Deserialize)]
 struct Record(u64, u64, Bytes);
+
+/// The hash of a command, and the version of the program that has computed it. Another version may decode the same
+/// command with other fields.
+#[derive(Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct Fingerprint {
+    pub(crate) writer: u32,
+    pub(crate) hash: u64,
+}
+
+impl Fingerprint {
+    fn contradicts(self, other: Self) -> bool {
+        self.writer == other.writer && self.hash != other.hash
+    }
+}
 
 impl Sessions {
     pub(crate) fn count(&self) -> u64 {
@@ -85,8 +102,16 @@ impl Sessions {
         self.replaceable.remove(&(session.used_us, id));
         self.changes.session(id);
         for key in session.requests.values() {
-            self.changes.record(*key);
-            self.reply_bytes -= self.records.remove(key).map_or(0, |record| record.2.len());
+            self.forget(*key);
+        }
+    }
+
+    /// Removes a record that its session no longer lists.
+    fn forget(&mut self, key: u64) {
+        self.changes.record(key);
+        self.reply_bytes -= self.records.remove(&key).map_or(0, |record| record.2.len());
+        if self.fingerprints.remove(&key).is_some() {
+            self.changes.fingerprint(key);
         }
     }
 
@@ -107,7 +132,12 @@ impl Sessions {
 
     /// Returns the result of a request that must not be applied. Otherwise, [`Sessions::record`] must
     /// follow.
-    pub(crate) fn admit(&mut self, origin: Origin, now_us: u64) -> Result<(), Bytes> {
+    pub(crate) fn admit(
+        &mut self,
+        origin: Origin,
+        fingerprint: Option<Fingerprint>,
+        now_us: u64,
+    ) -> Result<(), Bytes> {
         let expired = || failed(&CallError::Expired);
         let session = self.open.get_mut(&origin.session).ok_or_else(expired)?;
         if session.floor.max(origin.done_below) > 0
@@ -119,14 +149,26 @@ impl Sessions {
         self.changes.session(origin.session);
         session.used_us = now_us;
         session.floor = session.floor.max(origin.done_below);
-        while let Some(first) = session.requests.first_entry()
+
+        while let Some(session) = self.open.get_mut(&origin.session)
+            && let Some(first) = session.requests.first_entry()
             && *first.key() < origin.done_below
         {
-            self.changes.record(*first.get());
-            let record = self.records.remove(&first.remove());
-            self.reply_bytes -= record.map_or(0, |record| record.2.len());
+            let key = first.remove();
+            self.forget(key);
         }
+
+        let session = &self.open[&origin.session];
+        let is_other_command = |key: &u64| {
+            fingerprint
+                .zip(self.fingerprints.get(key))
+                .is_some_and(|(new, old)| new.contradicts(*old))
+        };
         match session.requests.get(&origin.sequence) {
+            Some(key) if is_other_command(key) => Err(failed(&CallError::Invalid(
+                "this request ID was used for another command: get a new ID for each command"
+                    .into(),
+            ))),
             Some(&key) if key >= self.replies_from => Err(self.records[&key].2.clone()),
             Some(_) => Err(failed(&CallError::ReplyLost("its reply is no longer stored".into()))),
             // No floor can be above the last number.
@@ -138,23 +180,32 @@ impl Sessions {
     }
 
     /// Remembers the reply to a request that was admitted, and forgets the oldest ones.
-    pub(crate) fn record(&mut self, origin: Origin, reply: Bytes) {
+    pub(crate) fn record(
+        &mut self,
+        origin: Origin,
+        fingerprint: Option<Fingerprint>,
+        reply: Bytes,
+    ) {
         let session = self.open.get_mut(&origin.session).expect("the request was admitted");
         session.requests.insert(origin.sequence, self.recorded);
         self.reply_bytes += reply.len();
         self.records.insert(self.recorded, Record(origin.session, origin.sequence, reply));
         self.changes.record(self.recorded);
+        if let Some(fingerprint) = fingerprint {
+            self.fingerprints.insert(self.recorded, fingerprint);
+            self.changes.fingerprint(self.recorded);
+        }
         self.recorded += 1;
+
         if self.records.len() > RECORDS_MAX
-            && let Some((key, Record(id, sequence, reply))) = self.records.pop_first()
+            && let Some((&key, &Record(id, sequence, _))) = self.records.first_key_value()
         {
+            self.forget(key);
             self.changes.session(id);
-            self.changes.record(key);
             let session = self.open.get_mut(&id).expect("records end with their session");
             self.replaceable.insert((session.used_us, id));
             session.requests.remove(&sequence);
             session.floor = session.floor.max(sequence + 1);
-            self.reply_bytes -= reply.len();
         }
         while self.reply_bytes > REPLY_BYTES_MAX
             && let Some((key, record)) = self.records.range_mut(self.replies_from..).next()
@@ -230,16 +281,28 @@ mod tests {
                 assert_eq!(sessions.open.contains_key(&session), is_open, "seed {seed}");
                 let first = applied.get(&(session, sequence)).cloned();
                 let is_newest = applied.range((session, sequence)..(session + 1, 0)).count() == 0;
-                let case = match sessions.admit(origin, now_us).map_err(|it| (value_in(&it), it)) {
+                let fingerprint =
+                    (done_below == 0).then_some(Fingerprint { writer: 0, hash: sequence });
+                let case = match sessions
+                    .admit(origin, fingerprint, now_us)
+                    .map_err(|it| (value_in(&it), it))
+                {
                     Ok(()) => {
                         assert!(is_open && first.is_none(), "seed {seed}: applied again");
                         let reply = Bytes::from(format!("\0{step:0$}", random.usize(0..12)));
                         applied.insert((session, sequence), reply.clone());
-                        sessions.record(origin, reply);
+                        sessions.record(origin, fingerprint, reply);
                         "applied"
                     }
                     Err((Ok(_), reply)) => {
                         assert_eq!(Some(reply), first, "seed {seed}");
+                        for (writer, is_refused) in [(0, session % 2 == 0), (1, false)] {
+                            let other = fingerprint.filter(|_| session % 2 == 0);
+                            let other = other.map(|_| Fingerprint { writer, hash: u64::MAX });
+                            let result =
+                                value_in(&sessions.admit(origin, other, now_us).unwrap_err());
+                            assert_eq!(matches!(result, Err(CallError::Invalid(_))), is_refused);
+                        }
                         "repeated"
                     }
                     Err((Err(CallError::ReplyLost(_)), _)) => {
@@ -265,6 +328,7 @@ mod tests {
             }
             sessions.expire(now_us + 101);
             assert!(sessions.records.is_empty() && sessions.expiries.is_empty());
+            assert!(sessions.fingerprints.is_empty());
         }
         assert_eq!(seen.len(), 6, "{seen:?}");
     }

@@ -19,6 +19,7 @@ use error::short_name;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name;
+use std::mem::discriminant;
 use writer::Writer;
 
 /// The deepest nesting in a request, and in a state, which may contain requests. Encoding and decoding
@@ -189,9 +190,11 @@ fn encode_checked_within<T: Serialize + DeserializeOwned>(
         second.sort_unstable();
         first == second
     };
+    // Serde does not show the variant of an untagged enum, so the outermost one is compared directly.
     let problem = match decoded.and_then(|decoded| Ok((summarize(&decoded)?, decoded))) {
         Ok((read, decoded))
-            if read == written || read.types == written.types && is_reordered(&decoded) =>
+            if discriminant(&decoded) == discriminant(value)
+                && (read == written || read.types == written.types && is_reordered(&decoded)) =>
         {
             return Ok(decoded);
         }

@@ -92,6 +92,8 @@ impl<A: Database> Execute<A> for InDatabase<A> {
 impl<A: Database> Store<A> for InDatabase<A> {
     type TestDisk = A::TestDisk;
 
+    const HAS_FILES: bool = true;
+
     fn empty() -> A {
         A::closed()
     }

@@ -101,7 +101,7 @@ pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, St
                 let writer = value.try_get_u32_le().map_err(|_| damaged())?;
                 agenda.add_row(due_us, number, decode::<A, _>(Stored::Timer, value, writer)?);
             }
-            key @ (Key::Session(_) | Key::Record(_)) => {
+            key @ (Key::Session(_) | Key::Record(_) | Key::Fingerprint(_)) => {
                 sessions.add_row(key, value).ok_or_else(damaged)?;
             }
         }

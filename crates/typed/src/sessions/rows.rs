@@ -1,6 +1,6 @@
 //! The sessions as rows of a database, of which a batch writes only those that it has changed.
 
-use super::{Record, Session, Sessions};
+use super::{Fingerprint, Record, Session, Sessions};
 use crate::rows::{Key, Put};
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,10 @@ impl Changes {
     #[inline]
     pub(super) fn record(&mut self, number: u64) {
         self.0.iter_mut().for_each(|keys| keys.push(Key::Record(number)));
+    }
+
+    pub(super) fn fingerprint(&mut self, number: u64) {
+        self.0.iter_mut().for_each(|keys| keys.push(Key::Fingerprint(number)));
     }
 }
 
@@ -56,6 +60,10 @@ impl Sessions {
                 self.reply_bytes += value.len();
                 self.records.insert(key, Record(session, sequence, Bytes::copy_from_slice(value)));
             }
+            Key::Fingerprint(key) => {
+                let (writer, hash) = (number()?.try_into().ok()?, number()?);
+                self.fingerprints.insert(key, Fingerprint { writer, hash });
+            }
             _ => return None,
         }
         Some(())
@@ -84,6 +92,10 @@ impl Sessions {
             Key::Record(number) => {
                 let Record(session, sequence, reply) = self.records.get(&number)?;
                 (&[*session, *sequence], reply)
+            }
+            Key::Fingerprint(number) => {
+                let Fingerprint { writer, hash } = *self.fingerprints.get(&number)?;
+                (&[writer.into(), hash], &[])
             }
             _ => unreachable!("only these rows belong to the sessions"),
         };
@@ -120,7 +132,14 @@ pub(super) mod tests {
             let mut loaded = Sessions::in_rows(&sessions.counters());
             self.0.iter().for_each(|(key, value)| loaded.add_row(*key, value).unwrap());
             let content = |it: &Sessions| {
-                fingerprint(&(&it.open, &it.records, it.reply_bytes, &it.replaceable)).unwrap()
+                fingerprint(&(
+                    &it.open,
+                    &it.records,
+                    &it.fingerprints,
+                    it.reply_bytes,
+                    &it.replaceable,
+                ))
+                .unwrap()
             };
             assert_eq!(content(&loaded), content(sessions));
             if restarts {

@@ -176,3 +176,18 @@ fn no_damaged_request_that_is_admitted_stops_a_member() {
     assert!((100..10_000).contains(&entries.len()), "{}", entries.len());
     assert_eq!(apply(&mut Typed::<Trees>::new(), &entries).len(), entries.len());
 }
+
+#[test]
+fn a_request_that_would_be_decoded_as_another_variant_is_refused() {
+    #[derive(serde::Serialize, serde::Deserialize)]
+    #[serde(untagged)]
+    enum Command {
+        Deposit { amount: u64 },
+        Withdraw { amount: u64 },
+        Rename { name: String },
+    }
+    let is_sent = |command| driftless_typed::encode_request(&command, &mut Vec::new()).is_ok();
+    assert!(is_sent(Command::Deposit { amount: 30 }));
+    assert!(is_sent(Command::Rename { name: "ann".into() }));
+    assert!(!is_sent(Command::Withdraw { amount: 30 }));
+}

@@ -427,9 +427,11 @@ impl Port {
             Request::Call(origin, _) => {
                 let command = member.admit(value, origin)?;
                 match command.entry(member.agreed()) {
-                    Ok(entry) => (Some(entry), Next::Reply, wait),
+                    Ok(entry) if !command.prefers_newer(member.agreed()) => {
+                        (Some(entry), Next::Reply, wait)
+                    }
                     // This member may be behind, or the members may have started just now.
-                    Err(_) => (None, Next::Propose(command), wait),
+                    _ => (None, Next::Propose(command), wait),
                 }
             }
             Request::Open | Request::OpenPlain => {
