@@ -1,11 +1,11 @@
-//! The ten messages that travel inside the frames of other messages. Only this module knows that encoding.
+//! The messages that travel inside the frames of other messages. Only this module knows that encoding.
 //!
 //! A member closes the link after a frame of an unknown kind, but ignores an answer that it does not wait for.
 //! So these messages need no [`Version`](crate::Version). A data member answers a request for index 0 at once.
 //!
 //! | message | frame |
 //! |---|---|
-//! | the two [`ApplyProbe`]s, the three [`SnapshotClaim`]s, [`Fitness`] and the [`BootstrapId`] | a `ChangeAnswer` with a reserved request number |
+//! | the two [`ApplyProbe`]s, the three [`SnapshotClaim`]s, [`Fitness`], the [`BootstrapId`] and [`PeerFrame::Disputed`] | a `ChangeAnswer` with a reserved request number |
 //! | [`PeerFrame::DiskFull`] | a `ForwardRefused` without commands |
 //! | [`PeerFrame::Ping`] and [`PeerFrame::Pong`] | an `AskEntries` and a `GiveEntries` for index 0 |
 
@@ -22,9 +22,10 @@ const CLAIM_NONE: u64 = u64::from_le_bytes(*b"snapnone");
 const FIT: u64 = u64::from_le_bytes(*b"lead yes");
 const UNFIT: u64 = u64::from_le_bytes(*b"lead not");
 const BOOTSTRAP: u64 = u64::from_le_bytes(*b"founding");
+const DISPUTED: u64 = u64::from_le_bytes(*b"disputed");
 
 impl PeerFrame {
-    /// Returns the frame in which this message travels. It must be one of the ten.
+    /// Returns the frame in which this message travels. It must be one of those above.
     pub(crate) fn carrier(&self) -> Self {
         let reserved = |request, index| Self::ChangeAnswer { request, answer: Ok(index) };
         match self {
@@ -37,6 +38,7 @@ impl PeerFrame {
                 reserved(if *is_unfit { UNFIT } else { FIT }, Index(u64::from(*rank)))
             }
             Self::Bootstrap(id) => reserved(BOOTSTRAP, Index(id.0)),
+            Self::Disputed => reserved(DISPUTED, Index(0)),
             Self::Ping(number) => {
                 let first = Position::new(*number, 0);
                 Self::AskEntries { first, last: Index(0) }
@@ -67,6 +69,7 @@ impl PeerFrame {
                     Self::Fitness(Fitness { is_unfit: request == UNFIT, rank })
                 }
                 (BOOTSTRAP, Ok(Index(id))) => Self::Bootstrap(BootstrapId(id)),
+                (DISPUTED, _) => Self::Disputed,
                 _ => self,
             },
             Self::ForwardRefused { refusal: ForwardRefusal::DiskFull, ref sequences }

@@ -228,6 +228,8 @@ pub enum PeerFrame {
     ApplyProbe(ApplyProbe),
     /// The sender announces its place in the queue for saving snapshots.
     SnapshotClaim(SnapshotClaim),
+    /// The next chunk belongs to a snapshot that replaces the receiver's state during a dispute.
+    Disputed,
     /// The sender's disk is full, so it may have discarded entries of the receiver.
     DiskFull,
     /// The sender says how well it would lead. That holds until its next such message, or its next link.

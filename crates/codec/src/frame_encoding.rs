@@ -162,6 +162,7 @@ impl PeerFrame {
             }
             Self::ApplyProbe(_)
             | Self::SnapshotClaim(_)
+            | Self::Disputed
             | Self::DiskFull
             | Self::Fitness(_)
             | Self::Bootstrap(_)

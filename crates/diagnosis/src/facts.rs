@@ -264,6 +264,8 @@ pub struct Store {
     pub is_undecided: bool,
     /// Whether this member refuses requests for that reason.
     pub needs_choice: bool,
+    /// Whether this member refuses requests, because a majority has applied other entries.
+    pub has_other_history: bool,
 }
 
 /// A certificate that a member uses.

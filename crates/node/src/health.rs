@@ -22,6 +22,8 @@ pub enum StateProblem {
     ReplayMismatch = 4,
     /// See [`Comparison::differing`].
     Differs = 5,
+    /// See [`Comparison::has_other_history`].
+    OtherHistory = 6,
 }
 
 impl StateProblem {
@@ -31,6 +33,7 @@ impl StateProblem {
             comparison.is_undecided.then_some(Self::Undecided),
             comparison.needs_choice.then_some(Self::NeedsChoice),
             comparison.replay_mismatch.map(|_| Self::ReplayMismatch),
+            comparison.has_other_history.then_some(Self::OtherHistory),
         ];
         let absent = comparison.absent.iter().map(|id| (*id, Self::NotCompared));
         let differing = comparison.differing.iter().map(|id| (*id, Self::Differs));
@@ -39,9 +42,16 @@ impl StateProblem {
 
     /// The problem whose number a member has sent.
     pub fn from_number(number: u8) -> Option<Self> {
-        [Self::NotCompared, Self::Undecided, Self::NeedsChoice, Self::ReplayMismatch, Self::Differs]
-            .into_iter()
-            .find(|problem| *problem as u8 == number)
+        [
+            Self::NotCompared,
+            Self::Undecided,
+            Self::NeedsChoice,
+            Self::ReplayMismatch,
+            Self::Differs,
+            Self::OtherHistory,
+        ]
+        .into_iter()
+        .find(|problem| *problem as u8 == number)
     }
 
     /// Whether the member refuses requests. It then does not count as working, although it votes.
@@ -65,6 +75,10 @@ impl fmt::Display for StateProblem {
                  previous program and increase `VERSION`, or run `choose-state`"
             }
             Self::Differs => "has diverged from the majority, and waits for a repair",
+            Self::OtherHistory => {
+                "refuses requests, because a majority has applied other entries: save a copy of its \
+                 state, and replace it"
+            }
         })
     }
 }

@@ -48,7 +48,7 @@ mod timekeeper;
 pub use apply::portable::{ContinuedLog, PortableEntry};
 pub use apply::replay::Replay;
 pub use apply::restored_state::{
-    RestoredState, add_removed, continued_state, restored_state, versions_in,
+    RestoredState, add_removed, bootstrap_in, continued_state, restored_state, versions_in,
 };
 pub use comparison::{Comparison, ComparisonDone, ComparisonJob, Freeze};
 pub use driftless_codec as codec;

@@ -29,6 +29,7 @@ fn messages_inside_other_frames_keep_their_released_bytes() {
     check(fitness(Fitness { is_unfit: false, rank: 3 }), 10, b"lead yes\0\x03\0\0\0\0\0\0\0");
     check(fitness(Fitness { is_unfit: true, rank: 0 }), 10, b"lead not\0\0\0\0\0\0\0\0\0");
     check(PeerFrame::Bootstrap(BootstrapId(0x0102)), 10, b"founding\0\x02\x01\0\0\0\0\0\0");
+    check(PeerFrame::Disputed, 10, b"disputed\0\0\0\0\0\0\0\0\0");
     check(PeerFrame::DiskFull, 6, b"\x03\0\0\0\0");
     check(PeerFrame::Ping(7), 13, &[&[7][..], &[0; 23]].concat());
     check(PeerFrame::Pong(7), 14, &[&[7][..], &[0; 15], &[3]].concat());

@@ -25,6 +25,7 @@ impl Case<'_> {
                 (is_own && store.is_undecided).then_some(StateProblem::Undecided),
                 (is_own && store.needs_choice).then_some(StateProblem::NeedsChoice),
                 store.differing.contains(&member.id).then_some(StateProblem::Differs),
+                (is_own && store.has_other_history).then_some(StateProblem::OtherHistory),
             ]
         });
         reported.flatten().max()
@@ -40,6 +41,13 @@ impl Case<'_> {
                 let remedy =
                     "It recovers from the others by itself. Check its memory and its disk.";
                 self.add(Cause::Differs, Some(member), text, remedy);
+            } else if problem == Some(StateProblem::OtherHistory) {
+                let text = format!(
+                    "{} has applied other entries than the majority, so it refuses requests.",
+                    member.label()
+                );
+                let remedy = "Stop it, keep a copy of its data directory, and replace it.";
+                self.add(Cause::NotCompared, Some(member), text, remedy);
             } else if problem == Some(StateProblem::NotCompared) {
                 let text = format!(
                     "{} takes no part in the comparisons, so its data may differ.",

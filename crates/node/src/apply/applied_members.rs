@@ -6,6 +6,7 @@
 //! not. Everything that is reported to others, and everything that depends on a removal, uses the
 //! applied membership instead.
 
+use crate::apply::answers::{Sources, put_indexes, take_rows};
 use crate::apply::owner::OWNER;
 use crate::apply::tally::{ComparisonEntry, Tally};
 use bytes::{BufMut, BytesMut};
@@ -42,6 +43,8 @@ pub(crate) struct AppliedMembers {
     agreed: Versions,
     /// The comparison of the members' states.
     tally: Tally,
+    /// The members that have computed this state. Unlike the rest, they differ from member to member.
+    sources: Sources,
 }
 
 impl AppliedMembers {
@@ -56,6 +59,18 @@ impl AppliedMembers {
 
     pub(crate) fn tally(&self) -> &Tally {
         &self.tally
+    }
+
+    /// The member `me` applies the entries up to `last` to this state.
+    pub(crate) fn add_source(&mut self, me: NodeId, last: Index) {
+        self.sources.insert(me, last);
+    }
+
+    /// The other members that have computed the state of `me` since the last agreeing comparison.
+    pub(crate) fn copied_from(&self, me: NodeId) -> Sources {
+        let mut sources = self.sources.clone();
+        sources.retain(|source, last| *source != me && *last > self.tally.agreed_at);
+        sources
     }
 
     /// Adds members that the cluster has removed before its first snapshot.
@@ -137,6 +152,7 @@ impl AppliedMembers {
     /// Applies the entry at `at`, which is a step of a comparison.
     pub(crate) fn apply_comparison(&mut self, at: Index, entry: ComparisonEntry) {
         self.tally.apply(at, entry, &self.membership);
+        self.sources.retain(|_, last| *last > self.tally.agreed_at);
     }
 
     /// Takes the membership from a snapshot. A witness receives nothing else of it.
@@ -202,7 +218,10 @@ impl AppliedMembers {
         }
         if self.agreed != Versions::default() {
             self.agreed.put(out);
-            self.tally.put(out);
+            if self.agreed.protocol >= Version::RELEASE_0_3 {
+                put_indexes(out, &self.sources);
+            }
+            self.tally.put(out, self.agreed.protocol);
         }
     }
 
@@ -223,8 +242,11 @@ impl AppliedMembers {
             removed.insert(NodeId(reader.u64("a removed member")?));
         }
         let agreed = if has_agreed { Versions::take(reader)? } else { Versions::default() };
+        let has_sources = agreed.protocol >= Version::RELEASE_0_3;
+        let sources = if has_sources { take_rows(reader, Index)? } else { Sources::new() };
         let has_tally = agreed.protocol >= Version::COMPARISON;
-        let tally = if has_tally { Tally::take(reader)? } else { Tally::default() };
-        Ok(Self { membership, founded, addresses, removed, agreed, tally })
+        let tally =
+            if has_tally { Tally::take(reader, agreed.protocol)? } else { Tally::default() };
+        Ok(Self { membership, founded, addresses, removed, agreed, tally, sources })
     }
 }

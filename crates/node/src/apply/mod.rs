@@ -1,6 +1,7 @@
 //! The progress of applying entries, and the node's own part of the replicated state: the client
 //! sessions and the members.
 
+pub(crate) mod answers;
 pub(crate) mod applied_members;
 mod batch_ticks;
 pub(crate) mod owner;
@@ -23,7 +24,7 @@ use crate::timekeeper::tick_in;
 use bytes::Bytes;
 use driftless_codec::{Entry, EntryKind, Founders, PeerAddress, Version, Versions};
 use driftless_log::SnapshotMeta;
-use driftless_raft::{Index, Membership, Position};
+use driftless_raft::{Index, Membership, NodeId, Position};
 use std::sync::Arc;
 use std::vec::IntoIter;
 
@@ -193,6 +194,11 @@ impl Applier {
     /// Keeps entries that were read from the log for the next batch.
     pub(crate) fn keep_read_ahead(&mut self, entries: IntoIter<Entry>) {
         self.read_ahead = entries;
+    }
+
+    /// See [`AppliedMembers::add_source`].
+    pub(crate) fn add_source(&mut self, me: NodeId, last: Index) {
+        Arc::make_mut(&mut self.members).add_source(me, last);
     }
 
     /// The state machine begins a batch that ends at `through`.

@@ -52,6 +52,11 @@ pub fn versions_in(sidecar: &Bytes) -> Option<Versions> {
     Some(sidecar::decode(sidecar).ok()??.1.agreed())
 }
 
+/// The bootstrap ID in the sidecar of a snapshot, as far as it is known.
+pub fn bootstrap_in(sidecar: &Bytes) -> BootstrapId {
+    sidecar::decode(sidecar).ok().flatten().map_or_default(|(_, members)| members.founding())
+}
+
 /// Returns the initial state of a cluster with these members and their addresses.
 ///
 /// `checksum` is a checksum of the state machine. Members with different checksums belong to

@@ -1,8 +1,8 @@
 //! Finds the members that apply the log, but whose states are not compared.
 //!
 //! A member with other entries than the majority may begin its comparisons at other entries too. Each side then ignores
-//! the digests of the other. A member may also fail to compute its digests. Neither proves that its state is wrong, so
-//! an absence is only reported.
+//! the digests of the other. A member may also fail to compute its digests. An absence alone does not prove that a state is
+//! wrong, so it is only reported. `Tally::has_other_history` says when it is proved.
 
 use crate::apply::applied_members::AppliedMembers;
 use driftless_raft::{Index, NodeId, Time};
@@ -62,7 +62,7 @@ impl Attendance {
         if lacks_digests || members.tally().is_outnumbered(members.membership()) {
             BTreeSet::from([me])
         } else if is_confirmed {
-            members.tally().out_of_step.clone()
+            members.tally().out_of_step.members.clone()
         } else {
             BTreeSet::new()
         }
@@ -77,14 +77,13 @@ mod tests {
 
     const ME: NodeId = NodeId(1);
 
-    /// The absent members after the comparison at entry 10, and these digests of a member for an entry.
+    /// The absent members after the comparisons at the entries 5 and 10, and these digests of a member for an entry.
     fn absent_after(size: u64, is_confirmed: bool, digests: &[(u64, u64)]) -> Vec<u64> {
         let mut members = AppliedMembers::of(Membership::of((1..=size).map(NodeId)));
-        members.apply_comparison(Index(10), ComparisonEntry::Begin { after: Index(0) });
+        members.apply_comparison(Index(5), ComparisonEntry::Begin { after: Index(0) });
+        members.apply_comparison(Index(10), ComparisonEntry::Begin { after: Index(5) });
         for &(member, at) in digests {
-            let digest =
-                ComparisonEntry::Digest { at: Index(at), member: NodeId(member), digest: 7 };
-            members.apply_comparison(Index(30), digest);
+            members.apply_comparison(Index(30), ComparisonEntry::digest(at, member, 7));
         }
         Attendance::default().absent(ME, is_confirmed, &members).iter().map(|id| id.0).collect()
     }

@@ -40,7 +40,8 @@ impl Dispute {
             // The previous process may have refused. This one soon knows, because it asks for a comparison.
             Self::Unknown if takes_part => BTreeSet::new(),
             Self::Unknown | Self::None
-                if have_all_answered(tally, connected) && tally.has_conflict(members) =>
+                if have_all_answered(tally, connected)
+                    && (tally.has_conflict(members) || tally.has_majority_of_copies(members)) =>
             {
                 BTreeSet::new()
             }
@@ -82,8 +83,8 @@ mod tests {
         fn compare(&mut self, digests: &[u64]) {
             let at = self.tally.at.next();
             self.tally.apply(at, ComparisonEntry::Begin { after: self.tally.at }, &self.members);
-            for (member, &digest) in (1..).map(NodeId).zip(digests) {
-                self.tally.apply(at, ComparisonEntry::Digest { at, member, digest }, &self.members);
+            for (member, &digest) in (1..).zip(digests) {
+                self.tally.apply(at, ComparisonEntry::digest(at.0, member, digest), &self.members);
             }
         }
 

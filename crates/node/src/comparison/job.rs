@@ -110,21 +110,60 @@ impl ComparisonJob {
     }
 
     /// Only the first and the latest of these files are kept, because a state machine with a bug may
-    /// differ again and again.
+    /// differ again and again. The files must leave room for the state that replaces this one, so the first of them
+    /// yields to the new one if space is short.
     fn write(&mut self, disk: &impl Disk) -> io::Result<String> {
-        let names = disk.list("")?;
-        for name in names.iter().filter(|name| name.starts_with(ASIDE_PREFIX)).skip(1) {
-            disk.remove(name)?;
+        let mut names = disk.list("")?;
+        names.retain(|name| name.starts_with(ASIDE_PREFIX));
+        let mut names = names.into_iter();
+        let mut first = names.next();
+        for name in names {
+            disk.remove(&name)?;
         }
-        let (mut file, mut offset) = (disk.create(ASIDE_INCOMPLETE)?, 0);
+
+        let mut file = disk.create(ASIDE_INCOMPLETE)?;
+        let mut offset = 0;
         while self.read_piece()? {
+            let piece_bytes = self.piece.len() as u64;
+            let needed = piece_bytes + offset + piece_bytes;
+            while available(disk)? < needed {
+                disk.remove(&first.take().ok_or(io::ErrorKind::StorageFull)?)?;
+            }
             file.write_at(&self.piece, offset)?;
-            offset += self.piece.len() as u64;
+            offset += piece_bytes;
         }
         file.sync()?;
         let name = format!("{ASIDE_PREFIX}{:016}", self.at.0);
         disk.rename(ASIDE_INCOMPLETE, &name)?;
         disk.sync_directory("")?;
         Ok(name)
+    }
+}
+
+/// The free space on the file system of the snapshots.
+fn available(disk: &impl Disk) -> io::Result<u64> {
+    disk.available_for_snapshots().map_or_else(|| disk.available(), Ok)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use driftless_log::memory::MemoryDisk;
+
+    const STATE_BYTES: usize = 4 * PIECE_BYTES;
+
+    #[test]
+    fn the_files_are_bounded_and_leave_room_for_the_next_state() {
+        for (room_in_states, kept) in [(9.0, &[1, 4][..]), (2.5, &[4]), (1.5, &[])] {
+            let disk = MemoryDisk::new();
+            disk.limit_bytes(Some((room_in_states * STATE_BYTES as f64) as u64));
+            for at in 1..=4 {
+                let state = Box::new(io::Cursor::new(vec![7; STATE_BYTES]));
+                assert!(ComparisonJob::set_aside(Index(at), state).advance(&disk).is_some());
+            }
+            let expected: Vec<_> =
+                kept.iter().map(|at| format!("{ASIDE_PREFIX}{at:016}")).collect();
+            assert_eq!(disk.names(), expected, "{room_in_states}");
+        }
     }
 }

@@ -24,8 +24,9 @@ mod suspicion;
 
 pub use job::{ComparisonDone, ComparisonJob, Freeze};
 
+use crate::apply::answers::void_digest;
 use crate::apply::applied_members::AppliedMembers;
-use crate::apply::tally::{ComparisonEntry, Tally, void_digest};
+use crate::apply::tally::ComparisonEntry;
 use crate::port::{Action, Report};
 use absence::Attendance;
 use dispute::{ConnectedVoter, Dispute};
@@ -41,12 +42,11 @@ use suspicion::Suspicion;
 const PAUSE_FACTOR: u64 = 200;
 /// A member that differs, or has failed to compute its digest, asks for a comparison after this time.
 const ASK_AGAIN_US: u64 = 30_000_000;
-/// A state that could not be set aside is written again after this time.
-const WRITE_AGAIN_US: u64 = 5_000_000;
 
 /// The results of comparing the members' states, as of the last applied entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Comparison {
     /// The members whose state differs from that of the majority. They refuse requests until they
     /// have recovered.
@@ -65,9 +65,10 @@ pub struct Comparison {
     pub confirmed_at: Option<Index>,
     /// The entry at which the states were found to differ, while they do.
     pub found_at: Option<Index>,
-    /// The members that apply the log, but take no part in the comparisons of the majority. Their states may differ,
-    /// but they keep serving.
+    /// The members that apply the log, but take no part in the comparisons of the majority. Their states may differ.
     pub absent: BTreeSet<NodeId>,
+    /// Whether this member is absent because a majority has applied other entries. It then refuses requests, and must be replaced.
+    pub has_other_history: bool,
 }
 
 /// The part that this process takes in comparisons.
@@ -91,6 +92,7 @@ pub(crate) struct Comparer {
     attendance: Attendance,
     dispute: Dispute,
     suspicion: Suspicion,
+    disputed_copy: DisputedCopy,
     /// Whether this process has loaded a snapshot.
     was_restored: bool,
     /// Whether the state machine has ever reported a digest of a reply, as a typed one does.
@@ -109,12 +111,37 @@ enum ComparisonStage {
     /// The environment computes the digest.
     Digesting,
     /// The digest is not in the log yet.
-    Reporting(ComparisonEntry),
-    /// The state differs, and must be written to a file: now, or at this time.
-    MustSetAside(Option<Time>),
-    SettingAside,
+    Reporting {
+        at: Index,
+        digest: u64,
+    },
+    /// The state must be written to a file.
+    MustSetAside(AsideCause),
+    SettingAside(AsideCause),
     /// The member waits for the snapshot of another member.
     Recovering,
+}
+
+/// Why a state is written to a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AsideCause {
+    /// It differs from that of the majority.
+    Verdict,
+    /// A snapshot is about to replace it during a dispute.
+    Copy,
+}
+
+/// The reception of a snapshot that replaces the state during a dispute.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum DisputedCopy {
+    #[default]
+    None,
+    /// The sender has announced the dispute.
+    Announced,
+    /// The snapshot waits until the state is in a file.
+    Waits,
+    /// The state as of this entry is in a file, or did not fit.
+    MayReplace(Index),
 }
 
 /// The state of this member that decides when it asks for a comparison.
@@ -198,13 +225,34 @@ impl Comparer {
         self.recoveries > 0
     }
 
-    /// The state differs, and must be written to a file.
-    pub(crate) fn set_aside(&mut self) {
-        self.stage = ComparisonStage::MustSetAside(None);
+    /// The state must be written to a file.
+    pub(crate) fn set_aside(&mut self, cause: AsideCause) {
+        self.stage = ComparisonStage::MustSetAside(cause);
     }
 
     pub(crate) fn is_setting_aside(&self) -> bool {
-        matches!(self.stage, ComparisonStage::MustSetAside(_) | ComparisonStage::SettingAside)
+        matches!(self.stage, ComparisonStage::MustSetAside(_) | ComparisonStage::SettingAside(_))
+    }
+
+    /// The sender of a snapshot knows of a dispute that concerns this member.
+    pub(crate) fn expect_disputed_copy(&mut self) {
+        if self.disputed_copy == DisputedCopy::None {
+            self.disputed_copy = DisputedCopy::Announced;
+        }
+    }
+
+    /// A chunk of a snapshot has arrived. Returns whether it must wait until the state as of `applied` is in a file.
+    pub(crate) fn delay_copy(&mut self, applied: Index) -> bool {
+        let may_replace = [DisputedCopy::None, DisputedCopy::MayReplace(applied)];
+        if !may_replace.contains(&self.disputed_copy) {
+            self.disputed_copy = DisputedCopy::Waits;
+        }
+        self.disputed_copy == DisputedCopy::Waits
+    }
+
+    /// Whether a snapshot waits for a file that is not being written yet.
+    pub(crate) fn has_waiting_copy(&self) -> bool {
+        self.disputed_copy == DisputedCopy::Waits && !self.is_recovering()
     }
 
     /// Whether the state is being set aside or replaced.
@@ -223,14 +271,14 @@ impl Comparer {
         freeze: impl FnOnce(Freeze) -> Option<Box<dyn Snapshot>>,
     ) -> Option<ComparisonJob> {
         match self.stage {
-            ComparisonStage::MustSetAside(None) => {
-                self.stage = ComparisonStage::SettingAside;
+            ComparisonStage::MustSetAside(cause) => {
+                self.stage = ComparisonStage::SettingAside(cause);
                 Some(ComparisonJob::set_aside(applied, freeze(Freeze::Snapshot)?))
             }
-            ComparisonStage::MustSetAside(Some(_))
-            | ComparisonStage::SettingAside
-            | ComparisonStage::Recovering => None,
-            ComparisonStage::Idle | ComparisonStage::Digesting | ComparisonStage::Reporting(_) => {
+            ComparisonStage::SettingAside(_) | ComparisonStage::Recovering => None,
+            ComparisonStage::Idle
+            | ComparisonStage::Digesting
+            | ComparisonStage::Reporting { .. } => {
                 self.joined = Some(applied);
                 self.frozen_at = now;
                 let interval_us = self.interval_us.filter(|_| !self.follows_commands);
@@ -239,8 +287,7 @@ impl Comparer {
 
                 // A real digest of a refuted state would judge the next replay.
                 if self.verdict.replay_mismatch.is_some() || !is_comparable {
-                    let digest = void_digest(member);
-                    self.report(now, ComparisonEntry::Digest { at: applied, member, digest });
+                    self.report(now, applied, void_digest(member));
                     return None;
                 }
                 self.stage = ComparisonStage::Idle;
@@ -252,17 +299,16 @@ impl Comparer {
         }
     }
 
-    fn report(&mut self, now: Time, digest: ComparisonEntry) {
-        self.stage = ComparisonStage::Reporting(digest);
+    fn report(&mut self, now: Time, at: Index, digest: u64) {
+        self.stage = ComparisonStage::Reporting { at, digest };
         self.propose_at = now;
     }
 
-    /// Handles the result of a job. If the state was set aside, returns after how many heartbeat
+    /// Handles the result of a job. If a state that differs was set aside, returns after how many heartbeat
     /// intervals to request a snapshot.
     pub(crate) fn job_done(
         &mut self,
         now: Time,
-        member: NodeId,
         done: ComparisonDone,
         busy_us: u64,
         actions: &mut Vec<Action>,
@@ -273,7 +319,7 @@ impl Comparer {
                 match result {
                     Ok(digest) => {
                         self.attendance = Attendance::default();
-                        self.report(now, ComparisonEntry::Digest { at: done.at, member, digest });
+                        self.report(now, done.at, digest);
                     }
                     Err(why) => {
                         self.stage = ComparisonStage::Idle;
@@ -282,15 +328,22 @@ impl Comparer {
                     }
                 }
             }
-            (JobResult::SetAside(Ok(file)), ComparisonStage::SettingAside) => {
-                self.stage = ComparisonStage::Recovering;
-                actions.push(Action::Report(Report::StateSetAside { file }));
-                // The cause may be one that a snapshot does not remove.
-                return Some(1 << self.recoveries.min(12));
-            }
-            (JobResult::SetAside(Err(why)), ComparisonStage::SettingAside) => {
-                self.stage = ComparisonStage::MustSetAside(Some(now.after(WRITE_AGAIN_US)));
-                actions.push(Action::Report(Report::StateNotSetAside(why)));
+            (JobResult::SetAside(result), ComparisonStage::SettingAside(cause)) => {
+                actions.push(Action::Report(match result {
+                    Ok(file) => Report::StateSetAside { file },
+                    Err(why) => Report::StateNotSetAside(why),
+                }));
+                if self.disputed_copy != DisputedCopy::None {
+                    self.disputed_copy = DisputedCopy::MayReplace(done.at);
+                }
+                if cause == AsideCause::Verdict {
+                    self.stage = ComparisonStage::Recovering;
+                    // The cause may be one that a snapshot does not remove.
+                    return Some(1 << self.recoveries.min(12));
+                }
+                // This job may have replaced that of a digest.
+                self.stage = ComparisonStage::Idle;
+                self.joined = None;
             }
             _ => {}
         }
@@ -300,8 +353,7 @@ impl Comparer {
     /// When to call [`Comparer::next_entry`]. `member` is `None` if this member cannot propose one.
     pub(crate) fn deadline(&self, member: Option<ComparisonConditions>) -> Option<Time> {
         let due_at = match (self.stage, member) {
-            (ComparisonStage::MustSetAside(at), _) => return at,
-            (ComparisonStage::Reporting(_), Some(_)) => return Some(self.propose_at),
+            (ComparisonStage::Reporting { .. }, Some(_)) => return Some(self.propose_at),
             (ComparisonStage::Idle, Some(member)) if member.is_awaited => Time(0),
             (ComparisonStage::Idle, Some(member)) if member.is_corrupt => {
                 self.due_at.min(self.frozen_at.after(ASK_AGAIN_US))
@@ -319,18 +371,20 @@ impl Comparer {
         Some(due_at.max(self.paused_until).max(self.propose_at))
     }
 
-    /// The entry to propose at the deadline. There is no other one before `retry_at`.
-    pub(crate) fn next_entry(&mut self, tally: &Tally, retry_at: Time) -> Option<ComparisonEntry> {
-        let entry = match self.stage {
-            ComparisonStage::MustSetAside(_) => {
-                self.set_aside();
-                return None;
-            }
-            ComparisonStage::Reporting(entry) => entry,
-            _ => ComparisonEntry::Begin { after: tally.at },
-        };
+    /// The entry that `member` proposes at the deadline. There is no other one before `retry_at`.
+    pub(crate) fn next_entry(
+        &mut self,
+        member: NodeId,
+        members: &AppliedMembers,
+        retry_at: Time,
+    ) -> ComparisonEntry {
         self.propose_at = retry_at;
-        Some(entry)
+        match self.stage {
+            ComparisonStage::Reporting { at, digest } => {
+                ComparisonEntry::Digest { at, member, digest, sources: members.copied_from(member) }
+            }
+            _ => ComparisonEntry::Begin { after: members.tally().at },
+        }
     }
 
     /// Derives the verdict again if the tally has changed, and reports the differences.
@@ -345,7 +399,7 @@ impl Comparer {
         }
         let tally = members.tally();
         let has_joined = self.joined == Some(tally.at);
-        if matches!(self.stage, ComparisonStage::Reporting(_))
+        if matches!(self.stage, ComparisonStage::Reporting { .. })
             && (!has_joined || tally.has_digest_of(me))
         {
             self.stage = ComparisonStage::Idle;
@@ -354,6 +408,11 @@ impl Comparer {
         if agrees {
             self.recoveries = 0;
         }
+        if agrees && tally.out_of_step.last > tally.at {
+            // That member learns of its other history only from new digests of the majority.
+            self.suspicion.raise();
+        }
+
         let before = &self.verdict;
         let is_found = tally.is_undecided || !tally.differing.is_empty();
         let is_confirmed = before.is_confirmed || agrees;
@@ -364,6 +423,8 @@ impl Comparer {
             is_confirmed,
             confirmed_at: agrees.then_some(tally.at).or(before.confirmed_at),
             absent: self.attendance.absent(me, is_confirmed, members),
+            has_other_history: !members.membership().is_witness(me)
+                && tally.has_other_history(members.membership()),
             ..*before
         };
         // That member has reported a more exact cause.
@@ -379,6 +440,9 @@ impl Comparer {
         actions.extend(reports.map(Action::Report));
         for &member in now.absent.difference(&before.absent) {
             actions.push(Action::Report(Report::NotCompared { member }));
+        }
+        if now.has_other_history && !before.has_other_history {
+            actions.push(Action::Report(Report::OtherHistory));
         }
 
         if now.differing.contains(&me) && !before.differing.contains(&me) {
@@ -416,11 +480,15 @@ impl Comparer {
 
     /// A snapshot has replaced the state, so earlier digests say nothing about it. Returns whether
     /// this was the recovery from a difference.
-    pub(crate) fn state_replaced(&mut self, differs: bool) -> bool {
+    pub(crate) fn state_replaced(&mut self, differs: bool, is_copy: bool) -> bool {
         let stage = std::mem::take(&mut self.stage);
         if differs || stage != ComparisonStage::Idle {
             (self.due_at, self.paused_until) = (Time(0), Time(0));
+        } else if is_copy {
+            // Until the next comparison, this member could not help to outvote a corrupt one.
+            self.due_at = Time(0);
         }
+        self.disputed_copy = DisputedCopy::None;
         self.joined = None;
         self.was_restored = true;
         self.verdict.replay_mismatch = None;

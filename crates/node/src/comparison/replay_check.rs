@@ -3,10 +3,10 @@
 //! The member first searches its log for the last comparison that most data voters have answered. It replays the log up
 //! to that entry, and computes its digest there. Earlier comparisons would add only time, because a difference lasts.
 
-use crate::apply::tally::{ComparisonEntry, data_voters, majority, void_digest};
+use crate::apply::answers::{Answers, data_voters, is_majority, void_digest};
+use crate::apply::tally::ComparisonEntry;
 use driftless_codec::{Entry, EntryKind};
 use driftless_raft::{Index, LogTerms, Membership, NodeId};
-use std::collections::BTreeMap;
 
 /// The check of one start.
 #[derive(Debug)]
@@ -37,7 +37,7 @@ struct Search {
 #[derive(Clone, Debug, Default)]
 struct Record {
     at: Index,
-    digests: BTreeMap<NodeId, u64>,
+    answers: Answers,
 }
 
 /// What the member does before it applies the next entries.
@@ -90,13 +90,13 @@ impl ReplayCheck {
         let noops = entries.iter().filter(|entry| entry.kind == EntryKind::Noop);
         for step in noops.filter_map(|entry| ComparisonEntry::decode(&entry.payload)) {
             match step {
-                ComparisonEntry::Digest { at, member, digest }
+                ComparisonEntry::Digest { at, member, digest, sources }
                     if at >= search.newest.at && digest != void_digest(member) =>
                 {
                     if at > search.newest.at {
-                        search.newest = Record { at, digests: BTreeMap::new() };
+                        search.newest = Record { at, answers: Answers::default() };
                     }
-                    search.newest.digests.entry(member).or_insert(digest);
+                    search.newest.answers.add(member, digest, sources);
                     if at >= log_terms.base().index
                         && search.newest.can_judge(log_terms.membership_at(at))
                     {
@@ -121,21 +121,36 @@ impl ReplayCheck {
         !matches!(std::mem::replace(&mut self.stage, Stage::Digesting), Stage::Digesting)
     }
 
-    /// Whether the log confirms this digest of the replayed state. `members` are those at the comparison.
-    pub(crate) fn confirms(&self, digest: u64, members: &Membership) -> bool {
-        let Some(Record { digests, .. }) = &self.record else { return true };
-        match majority(digests, members) {
-            Some(majority) => digest == majority,
-            None => digests.values().any(|recorded| *recorded == digest),
+    /// Whether the log refutes this digest of the state that `me` has replayed. `members` are those at the comparison,
+    /// and `agreed_at` is the last agreeing comparison before it.
+    pub(crate) fn refutes(
+        &self,
+        me: NodeId,
+        digest: u64,
+        members: &Membership,
+        agreed_at: Index,
+    ) -> bool {
+        let Some(record @ Record { answers, .. }) = &self.record else { return false };
+        if let Some(majority) = answers.of_independent_majority(members, agreed_at) {
+            return digest != majority;
         }
+
+        // A corrupt member and its copy must not refute a member that has not answered.
+        let independent = answers.count_independent(&record.voters(members), agreed_at);
+        let has_evidence = answers.digests.contains_key(&me) || is_majority(independent, members);
+        has_evidence && answers.digests.values().all(|recorded| *recorded != digest)
     }
 }
 
 impl Record {
     /// With fewer digests, the only one could be that of a corrupt member.
     fn can_judge(&self, members: &Membership) -> bool {
-        let answers = data_voters(members).filter(|id| self.digests.contains_key(id)).count();
-        2 * answers > data_voters(members).count()
+        is_majority(self.voters(members).len(), members)
+    }
+
+    /// The data voters that have answered.
+    fn voters(&self, members: &Membership) -> Vec<NodeId> {
+        data_voters(members).copied().filter(|id| self.answers.digests.contains_key(id)).collect()
     }
 }
 
@@ -149,9 +164,7 @@ mod tests {
     fn digests(at: u64, digests: &[u64]) -> Vec<ComparisonEntry> {
         let answers =
             (1..).map(NodeId).zip(digests.iter().copied()).filter(|(_, digest)| *digest != 0);
-        answers
-            .map(|(member, digest)| ComparisonEntry::Digest { at: Index(at), member, digest })
-            .collect()
+        answers.map(|(member, digest)| ComparisonEntry::digest(at, member.0, digest)).collect()
     }
 
     fn choice(member: u64) -> Vec<ComparisonEntry> {
@@ -172,7 +185,8 @@ mod tests {
             check.search(&[entry], ME, &log_terms);
         }
         let at = (1..50).find(|index| check.is_at_record(Index(*index)))?;
-        Some((at, (7..=9).filter(|digest| check.confirms(*digest, &members)).collect()))
+        let passes = |digest: &u64| !check.refutes(ME, *digest, &members, Index(0));
+        Some((at, (7..=9).filter(passes).collect()))
     }
 
     #[test]
@@ -190,6 +204,14 @@ mod tests {
     fn one_corrupt_digest_refutes_no_healthy_member() {
         assert_eq!(judged(&[digests(10, &[9, 7, 7])]), Some((10, vec![7])));
         assert_eq!(judged(&[digests(10, &[9, 7])]), Some((10, vec![7, 9])));
+    }
+
+    #[test]
+    fn a_state_and_its_copy_refute_no_other_state() {
+        let copy = vec![ComparisonEntry::digest_of_copy(10, 3, 9, (2, 5))];
+        assert_eq!(judged(&[digests(10, &[0, 9]), copy.clone()]), Some((10, vec![7, 8, 9])));
+        assert_eq!(judged(&[digests(10, &[7, 9]), copy.clone()]), Some((10, vec![7, 9])));
+        assert_eq!(judged(&[digests(10, &[9, 9]), copy]), Some((10, vec![9])));
     }
 
     #[test]

@@ -200,6 +200,9 @@ impl Node {
         {
             self.lifecycle.last_change = Some(through.index);
         }
+        if self.comparer.is_enabled() {
+            self.applier.add_source(self.raft.id(), through.index);
+        }
         self.replies.to_check = summaries;
         self.applier.begin_batch(through, admitted, commands);
         actions.extend(self.applier.job().map(Action::Apply));

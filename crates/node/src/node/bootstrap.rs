@@ -44,6 +44,9 @@ impl Node {
                 self.peers.adopt_bootstrap(peer, actions);
                 true
             }
+            PeerFrame::Raft(message) if elects_empty(message) && self.peers.awaits_data(view) => {
+                false
+            }
             PeerFrame::Raft(Message::PreVote { .. } | Message::PreVoteReply { .. }) => {
                 !self.peers.delays_bootstrap(view)
             }
@@ -128,5 +131,16 @@ impl Node {
         let (first, last) = (self.applier.applied().index.next(), self.raft.last().index);
         let entries = self.storage.payloads.range(first, last, u64::MAX);
         entries.is_some_and(|entries| entries.iter().any(|it| it.kind == EntryKind::Founders))
+    }
+}
+
+/// Whether this message to an empty member helps to elect an empty member: its sender or its receiver.
+fn elects_empty(message: &Message) -> bool {
+    match message {
+        Message::PreVote { last_log, .. } | Message::RequestVote { last_log, .. } => {
+            last_log.index == Index(0)
+        }
+        Message::PreVoteReply { .. } | Message::VoteReply { .. } => true,
+        _ => false,
     }
 }

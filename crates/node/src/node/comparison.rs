@@ -1,8 +1,11 @@
 //! The steps of a comparison that depend on the rest of the node. `comparison/mod.rs` explains them.
 
-use crate::apply::tally::{Tally, data_voters};
+use crate::apply::answers::data_voters;
+use crate::apply::tally::Tally;
 use crate::comparison::dispute::ConnectedVoter;
-use crate::comparison::{Comparison, ComparisonConditions, ComparisonDone, ComparisonJob, Freeze};
+use crate::comparison::{
+    AsideCause, Comparison, ComparisonConditions, ComparisonDone, ComparisonJob, Freeze,
+};
 use crate::node::Node;
 use crate::port::{Action, RequestError};
 use driftless_codec::{EntryKind, Version};
@@ -44,8 +47,10 @@ impl Node {
         }
         let applied = self.applier.applied().index;
         if self.has_new_verdict() {
-            self.comparer.set_aside();
+            self.comparer.set_aside(AsideCause::Verdict);
             self.storage.repair.discard_state(applied);
+        } else if self.must_save_before_copy() {
+            self.comparer.set_aside(AsideCause::Copy);
         }
         let is_comparable = self.has_agreed_versions();
         let job = self.comparer.freeze(moment.now, self.raft.id(), applied, is_comparable, freeze);
@@ -67,13 +72,20 @@ impl Node {
         if self.is_at_replay_check() {
             return self.judge_replay(&done, actions);
         }
-        let (now, me) = (moment.now, self.raft.id());
-        if let Some(intervals) = self.comparer.job_done(now, me, done, busy_us, actions) {
-            self.storage
-                .repair
-                .defer_request(now, intervals * self.options.raft.heartbeat_interval_us);
+        let was_setting_aside = self.comparer.is_setting_aside();
+        if let Some(intervals) = self.comparer.job_done(moment.now, done, busy_us, actions) {
+            let delay_us = intervals * self.options.raft.heartbeat_interval_us;
+            self.storage.repair.defer_request(moment.now, delay_us);
+        }
+        if was_setting_aside && !self.comparer.is_setting_aside() {
+            self.request_refused_chunk(actions);
             self.advance_state_machine(actions);
         }
+    }
+
+    /// Whether a state would win the current comparison if copies counted separately, but does not.
+    pub fn has_majority_of_copies(&self) -> bool {
+        self.tally().has_majority_of_copies(self.applier.members().membership())
     }
 
     pub(super) fn tally(&self) -> &Tally {
@@ -89,12 +101,13 @@ impl Node {
     /// it may only be replaying an old verdict.
     pub(super) fn is_corrupt(&self) -> bool {
         self.differs(self.raft.id()) && self.requests.proposals.session().is_some()
+            || self.comparer.verdict().has_other_history
     }
 
     /// Why the state of this member must not answer a read or a command, if it must not.
     pub(super) fn refusal_of_state(&self) -> Option<RequestError> {
         let verdict = self.comparer.verdict();
-        if self.differs(self.raft.id()) {
+        if self.differs(self.raft.id()) || verdict.has_other_history {
             Some(RequestError::Corrupt)
         } else if verdict.replay_mismatch.is_some() {
             Some(RequestError::ReplayMismatch)
@@ -111,7 +124,27 @@ impl Node {
     /// Whether snapshots of this member would spread a state that differs.
     pub(super) fn has_differing_state(&self) -> bool {
         let is_replaced = self.comparer.has_recovered() && !self.storage.repair.lacks_snapshot();
-        self.differs(self.raft.id()) && !is_replaced
+        self.differs(self.raft.id()) && !is_replaced || self.comparer.verdict().has_other_history
+    }
+
+    /// Whether a snapshot of this member would replace the state of `receiver` because of a dispute, or during one.
+    pub(super) fn is_disputed_for(&self, receiver: NodeId) -> bool {
+        self.tally().is_undecided || self.differs(receiver)
+    }
+
+    /// Returns whether a received chunk must wait until the state that it replaces is in a file.
+    pub(super) fn delay_disputed_copy(&mut self) -> bool {
+        let has_state = self.raft.last().index > Index(0) && !self.storage.repair.lacks_snapshot();
+        has_state && self.comparer.delay_copy(self.applier.applied().index)
+    }
+
+    /// Whether such a chunk waits, and the state has all entries that this member can apply.
+    fn must_save_before_copy(&self) -> bool {
+        let last = self.storage.repair.readable(self.applier.last_allowed());
+        self.comparer.has_waiting_copy()
+            && self.applier.applied().index >= last
+            && !self.snapshots.must_load()
+            && !self.storage.repair.lacks_snapshot()
     }
 
     /// Whether the state machine must stay as it is, until it is frozen or set aside.
@@ -123,6 +156,7 @@ impl Node {
             && self.takes_part_in_comparisons();
         must_join
             || self.has_new_verdict()
+            || self.must_save_before_copy()
             || self.comparer.is_setting_aside()
             || self.is_at_replay_check()
     }
@@ -179,7 +213,7 @@ impl Node {
         let can_propose = self.takes_part_in_comparisons() && self.raft.leader().is_some();
         let follows = self.raft.role() != Role::Leader;
         self.comparer.deadline(can_propose.then(|| ComparisonConditions {
-            is_corrupt: self.is_corrupt(),
+            is_corrupt: self.differs(self.raft.id()),
             is_awaited: is_open && !self.comparer.has_joined(self.tally().at),
             is_low_on_space: self.storage.space.is_low(),
             follower_delay_us: follows.then_some(self.options.raft.election_timeout_us),
@@ -198,9 +232,8 @@ impl Node {
             return;
         }
         let retry_at = moment.now.after(self.options.raft.election_timeout_us);
-        if let Some(entry) = self.comparer.next_entry(self.applier.members().tally(), retry_at) {
-            self.propose_own(moment, EntryKind::Noop, &[entry.encode()], actions);
-        }
+        let entry = self.comparer.next_entry(self.raft.id(), self.applier.members(), retry_at);
+        self.propose_own(moment, EntryKind::Noop, &[entry.encode()], actions);
     }
 
     fn update_verdict(&mut self, actions: &mut Vec<Action>) {

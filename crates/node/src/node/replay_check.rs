@@ -80,12 +80,13 @@ impl Node {
 
     pub(super) fn judge_replay(&mut self, done: &ComparisonDone, actions: &mut Vec<Action>) {
         let (Some(check), Some((at, digest))) = (&self.replay_check, done.digest()) else { return };
+        let (me, members) = (self.raft.id(), self.applier.members().membership());
         match digest {
-            Ok(digest) if check.confirms(*digest, self.applier.members().membership()) => {}
-            Ok(_) => {
+            Ok(digest) if check.refutes(me, *digest, members, self.tally().agreed_at) => {
                 self.comparer.refute_replay(at);
                 actions.push(Action::Report(Report::ReplayMismatch { at }));
             }
+            Ok(_) => {}
             Err(why) => actions.push(Action::Report(Report::DigestFailed(why.clone()))),
         }
         self.end_replay_check(actions);

@@ -89,6 +89,11 @@ impl ClusterView {
         self.foreign.get(&peer).is_some_and(|(_, founding)| BootstrapId(*founding).is_complete())
     }
 
+    /// Whether the last reply of `peer` has shown that it has committed entries, or a restored state.
+    pub(super) fn has_reported_data(&self, peer: NodeId) -> bool {
+        self.reported_by_peers.get(&peer).is_some_and(|id| id.is_complete())
+    }
+
     /// Whether the last reply of `peer` has named another bootstrap than this member now has.
     pub(super) fn has_reported_other_bootstrap(&self, peer: NodeId) -> bool {
         self.reported_by_peers.get(&peer).is_some_and(|id| id.differs_from(self.known.founding))

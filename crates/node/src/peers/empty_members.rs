@@ -1,8 +1,8 @@
 //! Keeps members with empty data directories from serving as a second cluster (ADR 16).
 //!
-//! Several initial members hold no election while a member of their list answers for an established cluster. A *sole
-//! founder* lists no other member, so it can only learn of that cluster when it is called. It listens for such a call
-//! before it bootstraps.
+//! Several initial members hold no election while a member of their list answers for an established cluster. If that
+//! cluster is their own, they elect only a member that has its data. A *sole founder* lists no other member, so it can
+//! only learn of that cluster when it is called. It listens for such a call before it bootstraps.
 
 use super::cluster::{KNEW_ANOTHER_DISK, is_bootstrap_of_one};
 use super::{LinkStage, Peers};
@@ -23,6 +23,12 @@ impl Peers {
             self.stages.values().any(|stage| matches!(stage, LinkStage::ReplyDue { .. }));
         awaits_reply && self.has_just_started()
             || view.in_force.iter().any(|peer| self.waits_beside(peer, view))
+    }
+
+    /// Whether this member must not help to elect an empty member, because a member of its list has data.
+    pub(crate) fn awaits_data(&self, view: MembershipView<'_>) -> bool {
+        is_about_to_bootstrap(view)
+            && view.in_force.iter().any(|peer| self.cluster.has_reported_data(peer))
     }
 
     /// Whether this member bootstraps no cluster, because `peer` already has one.

@@ -195,14 +195,16 @@ pub enum Report {
         /// The entry at which the states were compared.
         at: Index,
     },
-    /// The state of this member, which differs, was written to a file.
+    /// The state of this member was written to a file, because it differs, or because a snapshot replaces it during a dispute.
     StateSetAside {
         /// The file's name in the directory of the log. The file contains a snapshot of the state
         /// machine.
         file: String,
     },
-    /// That file could not be written. The state is not replaced before a retry succeeds.
+    /// That file could not be written. The state is replaced all the same.
     StateNotSetAside(String),
+    /// A majority has applied other entries than this member, which therefore refuses requests.
+    OtherHistory,
     /// The state of this member could not be read for a comparison.
     DigestFailed(String),
     /// The state machine of this leader does not finish a batch, so the leader transfers leadership
@@ -448,13 +450,17 @@ impl fmt::Display for Report {
             ),
             Self::StateSetAside { file } => write!(
                 f,
-                "the differing state is kept in the file {file} beside the log; requesting the \
-                 state of another member"
+                "the state of this member is kept in the file {file} beside the log, before that \
+                 of another member replaces it"
             ),
             Self::StateNotSetAside(why) => write!(
                 f,
-                "the differing state cannot be kept in a file ({why}), so it is not replaced yet: \
-                 free space on the disk"
+                "the state of this member cannot be kept in a file ({why}); that of another member \
+                 replaces it all the same"
+            ),
+            Self::OtherHistory => f.write_str(
+                "a majority has applied other entries than this member, so it refuses requests: \
+                 save a copy of its state, and replace the member",
             ),
             Self::ChoiceNeeded => write!(
                 f,

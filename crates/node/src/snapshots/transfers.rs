@@ -145,7 +145,7 @@ impl Snapshots {
             writing.sender != sender || writing.has_last_chunk || writing.bytes > WINDOW_BYTES_MAX
         };
         if self.is_saving() || self.writing.as_ref().is_some_and(is_busy) {
-            self.refused_chunk = Some((sender, chunk.meta.last));
+            self.refuse_chunk(sender, chunk.meta.last);
             return false;
         }
         let none = Writing { sender, chunks: VecDeque::new(), bytes: 0, has_last_chunk: false };
@@ -177,6 +177,11 @@ impl Snapshots {
         let sender = writing.sender;
         self.writing.take_if(|writing| writing.chunks.is_empty());
         Some(sender)
+    }
+
+    /// A chunk of the snapshot up to `last` cannot be written now, and is requested again later.
+    pub(crate) fn refuse_chunk(&mut self, sender: ChunkSender, last: Position) {
+        self.refused_chunk = Some((sender, last));
     }
 
     /// The chunk that was not accepted, if it can be accepted now.

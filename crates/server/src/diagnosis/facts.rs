@@ -147,6 +147,7 @@ impl<B: Backend> Diagnosis<B> {
             differing: comparison.differing.into_iter().map(hex).chain(absent).collect(),
             is_undecided: comparison.is_undecided,
             needs_choice: comparison.needs_choice,
+            has_other_history: comparison.has_other_history,
         }
     }
 }

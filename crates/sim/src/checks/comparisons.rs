@@ -1,5 +1,5 @@
-//! The end of a run in which states were changed. The members must agree again: by themselves if a majority has one
-//! state, and otherwise after the operator has chosen one.
+//! The end of a run in which states were changed. The members must agree again: by themselves if an independent majority
+//! has one state, and otherwise after the operator has chosen one.
 
 use crate::checks::final_state::states;
 use crate::engine::network::Replica;
@@ -17,6 +17,7 @@ struct Member {
     votes: bool,
     comparison: Comparison,
     is_known_to_differ: bool,
+    sees_majority_of_copies: bool,
 }
 
 /// Whether the members of each group have one state, and know of no difference. Acts as the operator otherwise.
@@ -51,7 +52,8 @@ fn settle_group(system: &mut System<'_>, group: GroupId) -> bool {
     let voters = || members.iter().filter(|member| member.votes);
     let vouching = || voters().filter(|member| member.comparison.replay_mismatch.is_none());
     let count = |state: u64| vouching().filter(|other| other.state == state).count();
-    let has_majority = vouching().any(|member| 2 * count(member.state) > voters().count());
+    let has_majority = vouching().any(|member| 2 * count(member.state) > voters().count())
+        && !members.iter().any(|member| member.sees_majority_of_copies);
     let candidates: Vec<_> = members.iter().filter(|member| !member.is_known_to_differ).collect();
     if !has_majority && let Some(chosen) = cluster.random.pick(&candidates) {
         operator.choose_state(cluster, chosen.replica);
@@ -73,6 +75,7 @@ fn members(system: &mut System<'_>, group: GroupId) -> Vec<Member> {
             votes: node.raft().membership().is_voter(id),
             comparison,
             is_known_to_differ,
+            sees_majority_of_copies: node.has_majority_of_copies(),
         })
     };
     states.into_iter().filter_map(member).collect()

@@ -8,8 +8,9 @@ use driftless_sim::node::machine::{
 use driftless_sim::node::raft::NodeId;
 use driftless_sim::random::Random;
 use driftless_sim::register::{Access, Registers, Seen};
-use driftless_sim::scenario::Fault;
+use driftless_sim::scenario::{Fault, Target};
 use driftless_sim::{Campaign, Request, Scenario, Workload, World};
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read};
 use std::ops::Range;
@@ -140,4 +141,55 @@ fn no_member_serves_a_changed_replay_and_all_agree_in_the_end() {
 #[ignore = "long: .ci/run runs it"]
 fn no_host_serves_a_changed_replay_and_all_agree_in_the_end() {
     campaign(0..30, Scenario::on_hosts);
+}
+
+/// Member 3 is down, and falls behind the log, while the state of another member is changed once. Returns the lines of the
+/// event log after that change.
+fn dispute_with_a_lagging_member(seed: u64) -> Vec<String> {
+    let mut scenario = Scenario::without_faults(seed);
+    scenario.members = 3;
+    scenario.snapshot_every_entries = 5;
+    scenario.retained_entries = 0;
+    scenario.active_us = 60 * scenario.election_timeout_us;
+    let crash = Fault::Crash { target: Target::Member(3), for_us: scenario.active_us * 8 / 10 };
+    scenario.add(scenario.active_us / 5, crash);
+
+    let is_down = Cell::new(false);
+    let is_spoiled = Cell::new(false);
+    let lines = RefCell::new(Vec::new());
+    let narrate = |line: &str| {
+        is_down.set(is_down.get() || line.contains("FAULT"));
+        if is_spoiled.get() {
+            lines.borrow_mut().push(line.to_owned());
+        }
+    };
+    let spoil = |machine: &mut Tainted, _| {
+        if is_down.get() && !is_spoiled.replace(true) {
+            machine.taint = 1;
+        }
+    };
+    let world = World::of_groups(scenario, TaintedClients::default).narrated(Box::new(narrate));
+    let outcome = world.diverging(spoil).run();
+    assert!(outcome.failure.is_none(), "seed {seed}: {:?}", outcome.failure);
+    lines.into_inner()
+}
+
+#[test]
+fn a_lagging_member_saves_its_state_and_decides_no_dispute_with_a_copy() {
+    let mut disputes = 0;
+    for seed in 0..20 {
+        let lines = dispute_with_a_lagging_member(seed);
+        let find = |words: &str| lines.iter().position(|line| line.contains(words));
+        let Some(undecided) = find("no majority agrees so far") else { continue };
+        let Some(copied) = find("loaded the snapshot").filter(|it| *it > undecided) else {
+            continue;
+        };
+        disputes += 1;
+
+        assert!(find("is kept in the file").is_some_and(|saved| saved < copied), "seed {seed}");
+        let chosen = find("ChooseState").expect("the operator must choose");
+        let verdict = find("differs from that of the majority");
+        assert!(verdict.is_none_or(|verdict| chosen < verdict), "seed {seed}");
+    }
+    assert!(disputes >= 5, "{disputes}");
 }

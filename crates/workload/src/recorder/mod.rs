@@ -269,6 +269,7 @@ fn letter(frame: PeerFrame) -> Option<Letter> {
         PeerFrame::LeaderRequests { .. } => "a request to the leader's application".to_owned(),
         PeerFrame::LeaderReplies { .. } => "a reply of the leader's application".to_owned(),
         PeerFrame::ApplyProbe(_) => "a check of which entries are applied".to_owned(),
+        PeerFrame::Disputed => "a notice that the states are disputed".to_owned(),
         PeerFrame::SnapshotClaim(_) => "a place in the queue for saving snapshots".to_owned(),
         PeerFrame::DiskFull => "the notice of a full disk".to_owned(),
         PeerFrame::Fitness(_) => "a report on how well the sender would lead".to_owned(),

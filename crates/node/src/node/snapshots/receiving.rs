@@ -31,6 +31,8 @@ impl Node {
             // This member already has all entries that the snapshot covers. The algorithm reports
             // this to the leader.
             self.snapshot_arrived(moment, sender, meta, offset, actions);
+        } else if self.delay_disputed_copy() {
+            self.snapshots.refuse_chunk(sender, meta.last);
         } else if self.snapshots.begin_writing(sender, &chunk) {
             let SnapshotChunk { meta, maker, offset, bytes, done } = chunk;
             // `SnapshotPort` follows the rules IS.2, IS.3 and IS.5, which concern the file.
@@ -61,10 +63,10 @@ impl Node {
         self.request_refused_chunk(actions);
     }
 
-    /// Requests the chunk that was not accepted, because this member was saving a snapshot or
+    /// Requests the chunk that was not accepted, because this member was saving its state or
     /// writing another sender's chunk. Otherwise, its sender would wait until the transfer times
     /// out.
-    pub(super) fn request_refused_chunk(&mut self, actions: &mut Vec<Action>) {
+    pub(in crate::node) fn request_refused_chunk(&mut self, actions: &mut Vec<Action>) {
         if let Some((ChunkSender { from, term, .. }, last)) = self.snapshots.take_refused_chunk() {
             // From the beginning: the next acknowledgement says how much this member really has.
             let ack = PeerFrame::SnapshotAck { term, last, received: 0, done: false };

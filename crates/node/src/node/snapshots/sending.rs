@@ -127,6 +127,9 @@ impl Node {
                 done,
                 bytes,
             };
+            if self.is_disputed_for(to) {
+                self.peers.send(to, &PeerFrame::Disputed, actions);
+            }
             self.peers.send(to, &frame, actions);
         }
     }

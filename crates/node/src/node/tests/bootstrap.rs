@@ -2,9 +2,12 @@
 //! directories.
 
 use super::cluster::{Cluster, elected, options};
+use super::member::{Disk, Tally};
+use crate::continued_state;
 use crate::port::{Answer, ClientRequest, Event, MemberChange, NodeOptions, RequestToken};
+use driftless_codec::Versions;
 use driftless_log::KnownCluster;
-use driftless_raft::{Change, NodeId, Time};
+use driftless_raft::{Change, GroupId, NodeId, Position, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 fn names(ids: std::ops::RangeInclusive<u64>) -> BTreeMap<NodeId, String> {
@@ -74,4 +77,45 @@ fn joining_members_learn_the_founding() {
         assert_eq!(cluster.members[&id].disk.cluster.founding, founding, "member {id}");
     }
     assert_eq!(cluster.members[&4].disk.cluster.addresses, names(1..=5));
+}
+
+/// Only member 1 has a restored state.
+fn with_one_restored_member() -> Cluster {
+    let mut cluster = Cluster::new(3, named);
+    for id in 1..=3 {
+        cluster.kill(id);
+        cluster.members.get_mut(&id).unwrap().disk = Disk::default();
+    }
+    let state = continued_state(GroupId(1), &names(1..=3), 7, Position::ZERO, Versions::default());
+    let disk = &mut cluster.members.get_mut(&1).unwrap().disk;
+    disk.snapshot = Some((state.meta, state.sidecar, Tally::default()));
+    disk.hard_state = state.record.hard_state;
+    disk.cluster = state.cluster;
+    cluster
+}
+
+#[test]
+fn empty_members_elect_only_the_member_that_offers_data() {
+    let mut cluster = with_one_restored_member();
+    for id in 1..=3 {
+        cluster.start(id);
+    }
+    cluster.kill(1);
+    cluster.advance(20_000_000);
+    assert!([2, 3].iter().all(|id| cluster.members[id].disk.entries.is_empty()));
+
+    cluster.start(1);
+    cluster.advance(10_000_000);
+    cluster.propose(2, 1, "one");
+    assert_eq!((cluster.members[&2].loads, cluster.members[&3].loads), (1, 1));
+    cluster.assert_same_state();
+}
+
+#[test]
+fn two_of_three_empty_members_start_without_the_third() {
+    let mut cluster = with_one_restored_member();
+    cluster.start(2);
+    cluster.start(3);
+    cluster.advance(10_000_000);
+    assert_ne!(cluster.leader(), 1);
 }

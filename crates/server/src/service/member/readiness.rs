@@ -137,7 +137,8 @@ impl<B: Backend> LocalMember<B> {
     }
 
     fn differs(&self, comparison: &Comparison) -> bool {
-        comparison.differing.contains(&NodeId(self.identity().member_id))
+        comparison.has_other_history
+            || comparison.differing.contains(&NodeId(self.identity().member_id))
     }
 }
 
