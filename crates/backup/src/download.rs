@@ -2,11 +2,13 @@
 
 use crate::BoxedFuture;
 use crate::copy_error::CopyError;
+use crate::superseding::supersedes;
+use driftless::internal::install_backup;
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, MaintenanceClient};
 use driftless_client::{Candidates, Cluster, Error, NoAnswer, is_unanswered};
 use driftless_etcd_files::snapshot::{Integrity, verify_during};
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -21,13 +23,15 @@ const WHAT: &str = "snapshot save";
 const PART_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The result of [`save_snapshot`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct SavedSnapshot {
     /// The size of the file.
     pub bytes: u64,
     /// Whether a majority has confirmed that the member had all acknowledged writes.
     pub is_confirmed: bool,
+    /// The new name of a file that was in the way.
+    pub kept: Option<PathBuf>,
 }
 
 /// Saves the state of a cluster of Driftless or etcd. The file appears when it is complete and verified.
@@ -45,26 +49,29 @@ pub fn save_snapshot<'a>(
             saved = save_confirmed(cluster, path).await.or(saved);
         }
         if let Some(saved) = saved {
-            return Ok(SavedSnapshot { bytes: saved?, is_confirmed: true });
+            return Ok(SavedSnapshot { is_confirmed: true, ..saved? });
         }
 
-        match save_to(cluster, path).await {
+        match save_to(cluster, path, supersedes).await {
             // With a user, the login fails before a member can name the remedy.
             Err(CopyError::Cluster(error)) if error.is_unanswered() && !names_recovery(&error) => {
                 Err(CopyError::NoMajority(error))
             }
-            saved => Ok(SavedSnapshot { bytes: saved?, is_confirmed: false }),
+            saved => saved,
         }
     })
 }
 
 /// Tries each member that has all acknowledged writes. `None` if there is none.
-async fn save_confirmed(cluster: &Cluster, path: &Path) -> Option<Result<u64, CopyError>> {
+async fn save_confirmed(
+    cluster: &Cluster,
+    path: &Path,
+) -> Option<Result<SavedSnapshot, CopyError>> {
     let (mut candidates, mut unanswered) = (Candidates::new(cluster, 0), None);
     while let Some(candidate) = candidates.next().await {
         let member = cluster.only(candidate.endpoint);
         if candidate.failure().is_none() && member.current_header(WHAT).await.is_ok() {
-            match save_to(&member, path).await {
+            match save_to(&member, path, supersedes).await {
                 Err(error) if error.is_unanswered() => unanswered = Some(Err(error)),
                 saved => return Some(saved),
             }
@@ -78,8 +85,12 @@ fn names_recovery(error: &Error) -> bool {
     error.to_string().contains("driftless recover")
 }
 
-/// Saves a snapshot. The file appears when it is complete and verified. Returns its size.
-pub(crate) async fn save_to(cluster: &Cluster, path: &Path) -> Result<u64, CopyError> {
+/// Saves a snapshot. The file appears when it is complete and verified. See [`install_backup`] for `supersedes`.
+pub(crate) async fn save_to(
+    cluster: &Cluster,
+    path: &Path,
+    supersedes: fn(&Path, &Path) -> bool,
+) -> Result<SavedSnapshot, CopyError> {
     let failed = |error| CopyError::WriteFile { path: path.to_owned(), error };
     if path.is_dir() {
         return Err(failed(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory")));
@@ -93,11 +104,8 @@ pub(crate) async fn save_to(cluster: &Cluster, path: &Path) -> Result<u64, CopyE
         let _ = fs::remove_file(&partial);
     }
     let bytes = received?;
-    fs::rename(&partial, path).map_err(failed)?;
-    let directory = path.parent().filter(|parent| *parent != Path::new(""));
-    let directory = File::open(directory.unwrap_or(Path::new("."))).map_err(failed)?;
-    directory.sync_all().map_err(failed)?;
-    Ok(bytes)
+    let kept = install_backup(&partial, path, supersedes).map_err(failed)?;
+    Ok(SavedSnapshot { bytes, is_confirmed: false, kept })
 }
 
 /// Receives the file from the first member that sends all of it, and verifies it. Returns its size. `what`
@@ -131,10 +139,10 @@ pub(crate) async fn receive(cluster: &Cluster, what: &str, path: &Path) -> Resul
 }
 
 /// Repeats a refused download once with a new token, because the users may have changed.
-pub(crate) async fn with_new_login(
+pub(crate) async fn with_new_login<T>(
     cluster: &Cluster,
-    download: impl AsyncFn() -> Result<u64, CopyError>,
-) -> Result<u64, CopyError> {
+    download: impl AsyncFn() -> Result<T, CopyError>,
+) -> Result<T, CopyError> {
     match download().await {
         Err(error) if !error.is_unanswered() => {
             cluster.connector().forget_login().await;

@@ -1,23 +1,24 @@
 //! Writes a [`Backup`] as a snapshot file.
 
 use crate::snapshot_stream::SnapshotPlan;
+use crate::superseding::supersedes;
 use crate::{Backup, BackupError};
+use driftless::internal::install_backup;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::ops::ControlFlow;
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 impl Backup {
     /// Writes a snapshot file, which appears when it is complete. The same backup gives the same file.
-    pub fn export(&self, path: &Path) -> Result<(), BackupError> {
+    /// Returns the new name of a file that was in the way.
+    pub fn export(&self, path: &Path) -> Result<Option<PathBuf>, BackupError> {
         let mut partial = path.to_owned();
         partial.as_mut_os_string().push(".part");
         let _ = fs::remove_file(&partial);
-        let written = self.write_snapshot(&partial).and_then(|()| {
-            fs::rename(&partial, path)?;
-            File::open(std::path::absolute(path)?.with_file_name("."))?.sync_all()
-        });
+        let written =
+            self.write_snapshot(&partial).and_then(|()| install_backup(&partial, path, supersedes));
         written.map_err(|error| {
             let _ = fs::remove_file(&partial);
             BackupError::Write { path: path.to_owned(), error }

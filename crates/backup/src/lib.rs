@@ -40,6 +40,7 @@ mod read_source;
 mod replay;
 mod replay_members;
 pub mod snapshot_stream;
+mod superseding;
 mod supplement;
 #[cfg(test)]
 mod tests;
@@ -52,7 +53,7 @@ pub use download::{SavedSnapshot, save_snapshot};
 pub use driftless_data_dir::data_dir::RestoreTarget;
 pub use error::BackupError;
 pub use etcd_member::EtcdMember;
-pub use follow::{FollowEvent, FollowWarning, follow};
+pub use follow::{FollowEvent, FollowWarning, Switch, follow};
 pub use read_source::LoadOptions;
 
 /// The long operations return boxed futures, so that this package compiles them, and not the caller.

@@ -21,6 +21,8 @@ pub struct ClusterData {
     pub term: u64,
     /// A new random number. The key for tokens of a restored cluster is derived from it.
     pub token_seed: TokenKey,
+    /// The bootstrap ID, which tells this history from others with the same cluster ID; 0 if it is unknown.
+    pub bootstrap_id: u64,
 }
 
 const KEY: &str = "driftlessSupplement";
@@ -41,6 +43,9 @@ pub(crate) struct Supplement {
     /// The seconds until each lease expires, if they are recorded.
     #[prost(btree_map = "int64, int64", tag = "5")]
     pub(crate) remaining_ttls: BTreeMap<i64, i64>,
+    /// See [`ClusterData::bootstrap_id`].
+    #[prost(fixed64, tag = "6")]
+    pub(crate) bootstrap_id: u64,
 }
 
 impl Supplement {
@@ -60,6 +65,7 @@ impl Supplement {
             witnesses: with_role(MemberRole::Witness),
             non_voters: with_role(MemberRole::Learner),
             remaining_ttls: remaining_ttls.collect(),
+            bootstrap_id: cluster.bootstrap_id,
         }
     }
 

@@ -95,7 +95,8 @@ pub(crate) fn snapshot(store: &Store, cluster: &ClusterData) -> Vec<u8> {
 fn load(store: &Store, token_seed: TokenKey) -> [Backup; 2] {
     let member = pb::Member { id: 1, name: "n1".into(), ..pb::Member::default() };
     let (cluster_id, members) = (5, vec![member]);
-    let cluster = ClusterData { cluster_id, members, applied_index: 9, term: 2, token_seed };
+    let cluster =
+        ClusterData { bootstrap_id: 0, cluster_id, members, applied_index: 9, term: 2, token_seed };
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(file.path(), snapshot(store, &cluster)).unwrap();
     [(); 2].map(|()| Backup::of_snapshot(file.path(), &LoadOptions::default()).unwrap())
@@ -132,7 +133,14 @@ fn a_snapshot_keeps_users_and_roles() {
 fn any_changed_byte_of_a_snapshot_is_reported_as_damage() {
     let member = pb::Member { id: 1, name: "n1".into(), ..pb::Member::default() };
     let (members, token_seed) = (vec![member], OLD_KEY);
-    let cluster = ClusterData { cluster_id: 5, members, applied_index: 9, term: 2, token_seed };
+    let cluster = ClusterData {
+        bootstrap_id: 0,
+        cluster_id: 5,
+        members,
+        applied_index: 9,
+        term: 2,
+        token_seed,
+    };
     let whole = snapshot(&store_with_users(Some(HASH)), &cluster);
     let file = tempfile::NamedTempFile::new().unwrap();
     let mut random = fastrand::Rng::with_seed(1);
@@ -296,8 +304,14 @@ fn only_driftless_reads_the_remaining_time_of_a_lease() {
     builder.add_lease(7, 30, Some(6)).unwrap();
     let store = builder.finish(1, 0);
     let token_seed = TokenKey([1; 32]);
-    let cluster =
-        ClusterData { cluster_id: 5, members: Vec::new(), applied_index: 9, term: 2, token_seed };
+    let cluster = ClusterData {
+        bootstrap_id: 0,
+        cluster_id: 5,
+        members: Vec::new(),
+        applied_index: 9,
+        term: 2,
+        token_seed,
+    };
     let database = Database::open(snapshot(&store, &cluster)).unwrap();
     // etcd would renew the lease to a remaining time.
     assert_eq!(schema::leases(&database).unwrap(), [Lease { id: 7, ttl: 30, remaining_ttl: 0 }]);
@@ -315,8 +329,14 @@ fn a_large_snapshot_is_planned_in_steps_and_its_values_are_not_held_in_memory() 
     };
     apply(&mut store, &(1..=80).map(put).collect::<Vec<_>>());
     let token_seed = TokenKey([1; 32]);
-    let cluster =
-        ClusterData { cluster_id: 5, members: Vec::new(), applied_index: 9, term: 2, token_seed };
+    let cluster = ClusterData {
+        bootstrap_id: 0,
+        cluster_id: 5,
+        members: Vec::new(),
+        applied_index: 9,
+        term: 2,
+        token_seed,
+    };
     let plan = SnapshotPlan::new(store.reader().history(), &cluster).unwrap();
     assert!(plan.step().unwrap().is_continue());
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -361,8 +381,14 @@ fn values_that_stay_in_the_database_are_those_of_the_original_store() {
         }
         let mut original = builder.finish(0, seed as i64 * 1_400);
         let token_seed = TokenKey([1; 32]);
-        let cluster =
-            ClusterData { cluster_id: 5, members: vec![], applied_index: 9, term: 2, token_seed };
+        let cluster = ClusterData {
+            bootstrap_id: 0,
+            cluster_id: 5,
+            members: vec![],
+            applied_index: 9,
+            term: 2,
+            token_seed,
+        };
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(file.path(), snapshot(&original, &cluster)).unwrap();
 

@@ -2,8 +2,10 @@
 
 use crate::failure::Failure;
 use crate::hexadecimal;
+use crate::output::notify_kept;
 use crate::output::{notify, print};
 use clap::{Args, Subcommand};
+use driftless::internal::Exported;
 use driftless::internal::{
     AdminError, Request, ask, export, mark_as_replacement, mark_for_restore, recover_hosts,
 };
@@ -65,7 +67,7 @@ pub(crate) enum AppCommand {
     ChooseState(Target),
     /// Write the state, or that of all groups, to a file, from which a new cluster can start
     Export {
-        /// The file. It replaces an existing one, and only your user can read it
+        /// The file, which only your user can read. It replaces an older export of this cluster; any other file is kept as FILE.kept-N
         file: PathBuf,
         /// On a host: leave out the data of these groups, such as 7,9
         #[arg(long, value_name = "GROUPS", value_delimiter = ',', value_parser = |text: &str| text.trim().parse::<u64>(), conflicts_with = "group")]
@@ -122,6 +124,8 @@ pub(crate) enum AppCommand {
     },
     /// On a host: move all groups away from this or another host
     Drain(MemberArguments),
+    /// On a host: let a drained host get members again
+    Undrain(MemberArguments),
     /// On a host: show how the groups without a majority would be recovered, or recover them
     RecoverGroups {
         /// Execute the plan that was shown with this code. The missing hosts must stay stopped
@@ -271,6 +275,7 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
         AppCommand::Drain(it) => {
             ask_with_progress(&it.directory.data_dir, Request::Drain(&it.member.id))
         }
+        AppCommand::Undrain(it) => ask(&it.directory.data_dir, Request::Undrain(&it.member.id)),
         AppCommand::RecoverGroups { confirm, target } => {
             target.send(confirm.map_or(Request::PlanRecovery, Request::Recover), ask)
         }
@@ -282,9 +287,11 @@ fn export_to(file: &Path, without: &[u64], target: &Target) -> Result<String, Ad
     let left_out = without.iter().map(u64::to_string).collect::<Vec<_>>().join(",");
     let request =
         if without.is_empty() { Request::Export } else { Request::ExportWithout(&left_out) };
-    let last = target.send(request, |directory, request| {
+    let Exported { last, kept } = target.send(request, |directory, request| {
         with_progress(directory, || export(directory, request, file))
     })?;
+    notify_kept(kept.as_deref());
+
     let file = file.display();
     if let Some(last) = last {
         return Ok(format!("{file} has the state after entry {}.\n", last.index.0));

@@ -88,7 +88,7 @@ fn keep(data_dir: &Path) -> Result<(), Failure> {
 fn set_aside(arguments: &DataArguments) -> Result<String, Refusal> {
     let DataArguments { label, data_dir, wal_dir } = arguments;
     let mut replacement = Replacement::open(data_dir, wal_dir.as_deref(), label)?;
-    if replacement.begin("`driftless data set-aside`")?.is_some() {
+    if replacement.begin(Replacement::SET_ASIDE)?.is_some() {
         replacement.prepared()?;
     }
     let shown = data_dir.display();

@@ -17,6 +17,13 @@ pub(crate) fn notify(message: &str) {
     print_notice("driftless: ", message);
 }
 
+/// Names the file that a backup has moved out of its way, if there is one.
+pub(crate) fn notify_kept(kept: Option<&std::path::Path>) {
+    if let Some(kept) = kept {
+        notify(&driftless::internal::kept_notice(kept));
+    }
+}
+
 /// Writes a message to stderr, after `prefix` unless the format is JSON.
 pub(crate) fn print_notice(prefix: &str, message: &str) {
     if is_stderr_json() {

@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use crate::owner::KeepOwner;
 use clap::Args;
+use driftless::internal::check_cluster_is_lost;
 use driftless::{RecoverError, Recovered};
 use driftless_data_dir::data_dir::DataDir;
 use serde_json::json;
@@ -34,6 +35,9 @@ pub(crate) struct RecoverArguments {
     /// Continue with the next revision. Clients that have seen lost revisions can then miss changes
     #[arg(long)]
     keep_revisions: bool,
+    /// Recover even if the other members still run as a cluster. They then stop, and their later writes are lost
+    #[arg(long)]
+    force: bool,
     /// Print JSON
     #[arg(long)]
     json: bool,
@@ -45,6 +49,15 @@ pub(crate) fn run(arguments: &RecoverArguments) -> Result<(), Failure> {
     let _owner = KeepOwner::of(&arguments.dir, None);
     DataDir::prepare_recovery(&arguments.dir, arguments.wal_dir.as_deref())
         .map_err(|refusal| Failure::new(format!("{shown}: nothing was changed: {refusal}")))?;
+    if !arguments.force {
+        check_cluster_is_lost(&arguments.dir, None, None).map_err(|error| match error {
+            RecoverError::ClusterServes(_) => {
+                Failure::new(format!("{shown}: nothing was changed: {error}, or add --force"))
+            }
+            error => Failure::new(format!("nothing was changed: {error}")),
+        })?;
+    }
+
     let recovered = DataDir::recover(&arguments.dir, arguments.keep_revisions).map_err(
         |error| match error {
             RecoverError::Open { .. } => Failure::new(format!("nothing was changed: {error}")),

@@ -81,10 +81,15 @@ pub(crate) fn cluster_of(files: &Path) -> Option<u64> {
     Some(Log::owner(&disk).ok()??.cluster_id)
 }
 
+/// The identity of the node with these files, unless it is missing or damaged.
+pub(crate) fn identity_of(files: &Path) -> Option<Identity> {
+    let disk = ReadOnly { directory: files.to_owned(), log: files.to_owned(), _lock: None };
+    Log::identity(&disk).ok()
+}
+
 /// Whether the node with these files was the only member when its cluster was bootstrapped or recovered.
 pub(crate) fn has_founded_alone(files: &Path) -> bool {
-    let disk = ReadOnly { directory: files.to_owned(), log: files.to_owned(), _lock: None };
-    Log::identity(&disk).is_ok_and(|Identity { node_id, cluster, .. }| {
+    identity_of(files).is_some_and(|Identity { node_id, cluster, .. }| {
         cluster.founding.is_complete()
             && !cluster.founding.differs_from(BootstrapId::by(&Membership::of([node_id])))
     })

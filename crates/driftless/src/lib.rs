@@ -193,7 +193,7 @@ pub use operations::readiness::NotReady;
 pub use operations::snapshots::SnapshotError;
 pub use running::Running;
 pub use storage::export_file::ExportFileError;
-pub use storage::recover::{RecoverError, recover};
+pub use storage::recover::{RecoverError, recover, recover_by_force};
 pub use storage::restore::{RestoreMemberError, restore_member};
 pub use typed::client::Client;
 pub use typed::options::ClientPort;
@@ -202,7 +202,7 @@ pub use typed::subscription::{Notice, Subscription};
 /// The items for the other packages of Driftless. They may change in any version.
 #[doc(hidden)]
 pub mod internal {
-    pub use crate::admin::client::{ask, export};
+    pub use crate::admin::client::{Exported, ask, export};
     pub use crate::admin::marks::{mark_as_replacement, mark_for_restore};
     pub use crate::admin::protocol::{AdminError, Request};
     pub use crate::consensus::wait_history::{WaitHistory, WaitTimes};
@@ -218,9 +218,11 @@ pub mod internal {
     pub use crate::storage::disk::create_directory;
     pub use crate::storage::disk::{RealDisk, RealFile};
     pub use crate::storage::owner_of;
+    #[cfg(feature = "tls")]
+    pub use crate::storage::recover::check_cluster_is_lost;
     pub use crate::storage::restore::Restoring;
     pub use crate::storage::second_cluster::keep_cluster;
-    pub use crate::storage::whole_file::write_durably;
+    pub use crate::storage::whole_file::{install_backup, kept_notice, write_durably};
     pub use crate::system::bind_unix;
     pub use driftless_node::FirstState;
     pub use driftless_node::Wait;

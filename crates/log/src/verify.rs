@@ -146,7 +146,7 @@ impl fmt::Display for VerifyReport {
             let hard_state = &group.hard_state;
             write!(
                 f,
-                "group {}: term {}, entries {} to {}, committed {}",
+                "group {}: last election in term {}, entries {} to {}, committed {}",
                 group.group.0,
                 hard_state.current_term,
                 group.trail.first_index(),

@@ -103,6 +103,11 @@ pub trait Backend: Clone + Send + Sync + 'static {
         VersionStatus::default()
     }
 
+    /// The number that tells the history of this cluster from others with the same cluster ID.
+    fn bootstrap_id(&self) -> Option<u64> {
+        None
+    }
+
     /// The members, as of the last entry that this member has applied.
     fn members(&self) -> Members;
 
@@ -217,6 +222,10 @@ impl Backend for Handle<Store> {
 
     fn versions(&self) -> VersionStatus {
         Self::versions(self)
+    }
+
+    fn bootstrap_id(&self) -> Option<u64> {
+        Self::bootstrap_id(self)
     }
 
     fn elections(&self) -> Vec<(SystemTime, Election)> {

@@ -145,10 +145,10 @@ async fn serve_once(
     storage::prepare(&config, &data_dir, had_data)?;
     // As in etcd, the option has no effect on a member without data. A takeover has already heeded it.
     if config.force_new_cluster && had_data && taken_over.is_none() {
-        storage::force_new_cluster(&config, &data_dir)?;
+        storage::force_new_cluster(&config, &data_dir, &tls.peers)?;
     }
     if taken_over.as_ref().is_some_and(|it| it.is_recovery) {
-        let pending = PendingRenewal { keeps_revisions: false, restored: None };
+        let pending = PendingRenewal::default();
         pending.write(&data_dir.files()).map_err(ServeError::System)?;
     }
     let renewal = PendingRenewal::read(&data_dir.files()).map_err(ServeError::System)?;

@@ -143,7 +143,7 @@ async fn a_running_etcd_is_copied_without_a_gap() {
     source.members[0].start();
     source.members[0].expect_ready();
 
-    let switch = follow(&source, &target).arg("--switch").output().unwrap();
+    let switch = follow(&source, &target).args(["--switch", "--block-source"]).output().unwrap();
     let text = String::from_utf8_lossy(&switch.stdout).into_owned();
     let errors = String::from_utf8_lossy(&switch.stderr);
     assert!(switch.status.success() && text.contains("\"switched\""), "{text}{errors}");

@@ -62,6 +62,7 @@ fn add_snapshot(directory: &Path, revision: i64) {
         builder.add_version(&version).unwrap();
     }
     let cluster = ClusterData {
+        bootstrap_id: 0,
         cluster_id: 5,
         members: Vec::new(),
         applied_index: 1,
@@ -254,8 +255,14 @@ fn users_that_no_snapshot_has_are_refused_or_older() {
 fn other_hashes_of_passwords_continue_the_log_and_are_saved() {
     let home = tempfile::tempdir().unwrap();
     let (incoming, token_seed) = (home.path().join("incoming.db"), TokenKey([1; 32]));
-    let cluster =
-        ClusterData { cluster_id: 5, members: Vec::new(), applied_index: 1, term: 1, token_seed };
+    let cluster = ClusterData {
+        bootstrap_id: 0,
+        cluster_id: 5,
+        members: Vec::new(),
+        applied_index: 1,
+        term: 1,
+        token_seed,
+    };
     for (hash, is_new) in [("one salt", false), ("one salt", false), ("another salt", true)] {
         let store = store_with_users(Some(hash));
         fs::write(&incoming, snapshot(&store, &cluster)).unwrap();

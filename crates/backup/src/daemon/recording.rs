@@ -311,6 +311,7 @@ async fn receive_snapshot(
     // The member then has all writes up to that time.
     member.with_new_login(async || member.current_header(WHAT).await).await?;
     let file = incoming(backup);
-    let bytes = with_new_login(member, async || download::save_to(member, &file).await).await?;
+    let save = async || download::save_to(member, &file, |_, _| true).await;
+    let bytes = with_new_login(member, save).await?.bytes;
     Ok(ReceivedSnapshot { requested_ms, bytes, duration: started.elapsed() })
 }

@@ -20,6 +20,10 @@ pub enum FollowEvent {
     Following { source: String, revision: i64, behind: i64 },
     /// All keys are equal, and the source has had no write for `quiet_for`.
     Ready { revision: i64, keys: u64, quiet_for: Duration },
+    /// The source, which has these endpoints, is about to refuse writes.
+    Blocking { source: String },
+    /// The switch has failed, and the source accepts writes again.
+    Unblocked,
     /// The new cluster accepts writes after this revision.
     Switched { revision: i64, keys: u64 },
     /// A problem that does not end following.

@@ -12,9 +12,11 @@ mod leases;
 mod load;
 mod monitor;
 mod source;
+mod switch;
 mod target;
 
 pub use event::{FollowEvent, FollowWarning};
+pub use switch::Switch;
 
 use crate::BoxedFuture;
 use crate::copy_error::CopyError;
@@ -25,6 +27,7 @@ use event::Reporter;
 use monitor::{Equal, Monitor};
 use source::Source;
 use std::time::Duration;
+use switch::Switching;
 use target::Target;
 use tokio::time::sleep;
 
@@ -33,21 +36,21 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// Keeps the new, empty cluster `target` identical to `source`: `driftless follow`.
 ///
-/// With `switches`, it returns when both are equal and `target` accepts writes. Otherwise it runs until
+/// With a `switch`, it returns when both are equal and `target` accepts writes. Otherwise it runs until
 /// an error, which may be one of `report`.
 pub fn follow<'a>(
     source: &'a Cluster,
     target: &'a Cluster,
-    switches: bool,
+    switch: Option<Switch>,
     report: &'a dyn Fn(FollowEvent) -> std::io::Result<()>,
 ) -> BoxedFuture<'a, Result<(), CopyError>> {
-    Box::pin(run(source, target, switches, report))
+    Box::pin(run(source, target, switch, report))
 }
 
 async fn run(
     source: &Cluster,
     target: &Cluster,
-    switches: bool,
+    choice: Option<Switch>,
     report: Reporter<'_>,
 ) -> Result<(), CopyError> {
     let source = Source::new(source).await?;
@@ -65,11 +68,12 @@ async fn run(
         target.warn(FollowWarning::OtherClusterId { own, kept });
     }
     let mut sessions = MemberSessions::new(source.cluster(), "follow");
+    let switching = Switching::new(choice);
     let mut reported = None;
     let equal = loop {
         let session = sessions.run(async |member, header| {
             reported = None;
-            Box::pin(run_session(&source.at(member, &header)?, &target, switches)).await
+            Box::pin(run_session(&source.at(member, &header)?, &target, &switching)).await
         });
         match session.await.unwrap_or_else(|error| Err(error.into())) {
             Err(error) if error.is_unanswered() => {
@@ -80,20 +84,32 @@ async fn run(
                 reported = reason;
                 sleep(RETRY_PAUSE).await;
             }
-            ended => break ended?,
+            ended => break ended,
         }
     };
+
     // Nothing else runs now, so no other failure can end the command after the switch.
-    switch(&source, &target, equal).await
+    let (result, is_certain) = match equal {
+        Ok(equal) => {
+            let result = switch(&source, &target, equal).await;
+            let is_refused = matches!(result, Err(CopyError::StillWriting { .. }));
+            (result, is_refused)
+        }
+        Err(error) => (Err(error), true),
+    };
+    if result.is_err() && is_certain {
+        switching.unblock(&source, &target).await;
+    }
+    result
 }
 
 /// Ends without an error if the switch is due.
 async fn run_session(
     source: &Source<'_>,
     target: &Target<'_>,
-    switches: bool,
+    switching: &Switching,
 ) -> Result<Equal, CopyError> {
-    let mut monitor = Monitor::new(source, target, switches);
+    let mut monitor = Monitor::new(source, target, switching);
     if target.run(StandbyCommand::Begin { source: source.cluster_id() }).await?.is_loading {
         load::load(source, target).await?;
     } else {

@@ -5,6 +5,7 @@ use super::event::FollowEvent;
 use super::leases::Leases;
 use super::load::copy_users;
 use super::source::{AuthVersion, Source, auth_version};
+use super::switch::Switching;
 use super::target::Target;
 use crate::Backup;
 use crate::copy_error::CopyError;
@@ -38,8 +39,7 @@ pub(super) struct Equal {
 pub(super) struct Monitor<'a> {
     source: &'a Source<'a>,
     target: &'a Target<'a>,
-    /// Whether to switch as soon as both are equal.
-    switches: bool,
+    switching: &'a Switching,
     leases: Leases<'a>,
     /// The copied users and roles.
     users: Option<AuthVersion>,
@@ -57,12 +57,16 @@ pub(super) struct Monitor<'a> {
 }
 
 impl<'a> Monitor<'a> {
-    pub(super) fn new(source: &'a Source<'a>, target: &'a Target<'a>, switches: bool) -> Self {
+    pub(super) fn new(
+        source: &'a Source<'a>,
+        target: &'a Target<'a>,
+        switching: &'a Switching,
+    ) -> Self {
         let now = Instant::now();
         Self {
             source,
             target,
-            switches,
+            switching,
             leases: Leases::new(source, target),
             users: None,
             source_revision: 0,
@@ -74,6 +78,11 @@ impl<'a> Monitor<'a> {
             next_compaction: now,
             reported: None,
         }
+    }
+
+    /// Whether to switch as soon as both clusters are equal.
+    fn switches(&self) -> bool {
+        self.switching.choice.is_some()
     }
 
     /// Checks that the source has the history that earlier sessions have copied.
@@ -106,7 +115,7 @@ impl<'a> Monitor<'a> {
     async fn check(&mut self) -> Result<Option<Equal>, CopyError> {
         let revision = self.source.revision().await?;
         if revision != self.source_revision {
-            if self.switches && self.is_in_step {
+            if self.switches() && self.is_in_step {
                 return Err(CopyError::StillWriting { from: self.source_revision, to: revision });
             }
             (self.source_revision, self.quiet_since) = (revision, Instant::now());
@@ -119,7 +128,7 @@ impl<'a> Monitor<'a> {
         }
         match self.compared {
             Some((compared, keys)) if is_quiet && compared == revision => {
-                if self.switches {
+                if self.switches() {
                     self.prepare_switch(revision).await?;
                     return Ok(Some(Equal { revision, keys }));
                 }
@@ -166,7 +175,7 @@ impl<'a> Monitor<'a> {
 
     async fn compare(&mut self, revision: i64) -> Result<(), CopyError> {
         let began = Instant::now();
-        if !self.switches && began < self.next_comparison {
+        if !self.switches() && began < self.next_comparison {
             return Ok(());
         }
         self.leases.copy().await?;
@@ -180,6 +189,7 @@ impl<'a> Monitor<'a> {
     /// Copies the rest of the state. etcd lists the leases of one member, which the read before brings
     /// up to date.
     async fn prepare_switch(&mut self, revision: i64) -> Result<(), CopyError> {
+        self.switching.block(self.source, self.target).await?;
         self.source.revision().await?;
         self.leases.copy_remaining_times().await?;
         self.copy_users().await?;

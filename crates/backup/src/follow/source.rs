@@ -72,8 +72,12 @@ impl<'a> Source<'a> {
 
     /// The revision of its last write.
     pub(super) async fn revision(&self) -> Result<i64, CopyError> {
-        let header = self.cluster.with_new_login(async || self.cluster.current_header(WHAT).await);
-        Ok(header.await?.revision)
+        Ok(self.header().await?.revision)
+    }
+
+    /// The header of a linearizable read.
+    pub(super) async fn header(&self) -> Result<pb::ResponseHeader, CopyError> {
+        Ok(self.cluster.with_new_login(async || self.cluster.current_header(WHAT).await).await?)
     }
 
     /// Whether this is the cluster that would copy it. The cluster ID does not tell, because a new cluster

@@ -3,6 +3,7 @@
 
 use super::moment::{self, describe};
 use crate::failure::{Context as _, Failure};
+use crate::output::notify_kept;
 use crate::output::{notify, print};
 use crate::snapshot::RestoreOptions;
 use crate::time::parse_time;
@@ -78,7 +79,8 @@ pub(super) fn export(ExportArguments { source, file }: &ExportArguments) -> Resu
         let text = "has the name of a file of the backup: choose another name or another directory";
         return Err(Failure::new(format!("{} {text}", file.display())));
     }
-    source.load(&backup, moment, 0, &value_file::temporary(&beside))?.export(file)?;
+    let kept = source.load(&backup, moment, 0, &value_file::temporary(&beside))?.export(file)?;
+    notify_kept(kept.as_deref());
     print(&format!("{} has {}\n", file.display(), describe(&moment)))
 }
 

@@ -4,7 +4,7 @@ use super::Connection;
 use crate::failure::Failure;
 use crate::output::{print_notice, try_print};
 use clap::Args;
-use driftless_backup::FollowEvent;
+use driftless_backup::{FollowEvent, Switch};
 use driftless_client::{Cluster, Endpoint};
 use serde_json::json;
 use std::io;
@@ -19,22 +19,28 @@ use std::path::PathBuf;
 Without --switch, the command runs until it is stopped, and reports when a switch is safe. It can be
 stopped and repeated at any time.
 
-To switch: stop the clients of the source, run the command with --switch, and start the clients with the
-addresses of the new cluster. docs/operators/other-machines.md describes each step.
+To switch: stop the clients of the source, run the command with --switch --block-source, and start the clients with
+the addresses of the new cluster. docs/operators/other-machines.md describes each step.
 
 --user and the TLS options apply to both clusters. The source must be etcd 3.5 or newer, or Driftless.
 
 Examples:
   driftless follow 10.0.0.1:2379 --endpoints 10.0.1.1:2379
-  driftless follow 10.0.0.1:2379 --endpoints 10.0.1.1:2379 --switch")]
+  driftless follow 10.0.0.1:2379 --endpoints 10.0.1.1:2379 --switch --block-source")]
 pub(crate) struct FollowArguments {
     /// Members of the source: HOST:PORT,... or https://HOST:PORT,...
     #[arg(required = true, value_delimiter = ',', value_name = "SOURCE")]
     source: Vec<Endpoint>,
     /// End following when both clusters are equal: the new one accepts writes from then on. The clients
-    /// of the source must be stopped
-    #[arg(long)]
+    /// of the source must be stopped. Needs --block-source or --rehearse
+    #[arg(long, requires = "fate")]
     switch: bool,
+    /// With --switch: the source refuses writes from then on, so that none is lost. The command prints the undo
+    #[arg(long, group = "fate", requires = "switch")]
+    block_source: bool,
+    /// With --switch: the source stays as it is. The new cluster does not get its later writes
+    #[arg(long, group = "fate", requires = "switch")]
+    rehearse: bool,
     /// For the source: trust members whose certificates are from these CAs [default: --cacert]
     #[arg(long, value_name = "FILE", help_heading = "TLS")]
     source_cacert: Option<PathBuf>,
@@ -62,7 +68,9 @@ impl FollowArguments {
 pub(super) async fn follow(arguments: &FollowArguments) -> Result<(), Failure> {
     let (source, target) = (arguments.source()?, arguments.connection.cluster()?);
     let report = |event| report(event, arguments.connection.json);
-    Ok(driftless_backup::follow(&source, &target, arguments.switch, &report).await?)
+    let choice = if arguments.block_source { Switch::BlockSource } else { Switch::Rehearse };
+    Ok(driftless_backup::follow(&source, &target, arguments.switch.then_some(choice), &report)
+        .await?)
 }
 
 fn report(event: FollowEvent, json: bool) -> io::Result<()> {
@@ -86,6 +94,16 @@ fn report(event: FollowEvent, json: bool) -> io::Result<()> {
                 quiet_for.as_secs()
             ),
         ),
+        FollowEvent::Blocking { source } => {
+            let undo = format!("etcdctl --endpoints {source} alarm disarm");
+            let text = format!(
+                "blocking the writes of the source with the alarm CORRUPT\nTo undo that, run `{undo}` with your credentials."
+            );
+            (json!({ "state": "blocking", "undo": undo }), text)
+        }
+        FollowEvent::Unblocked => {
+            (json!({ "state": "unblocked" }), "the source accepts writes again".to_owned())
+        }
         FollowEvent::Switched { revision, keys } => (
             json!({ "state": "switched", "revision": revision, "keys": keys }),
             format!(

@@ -65,11 +65,14 @@ async fn read_cluster(arguments: &HistoryArguments, printer: &mut Printer) -> Re
     };
 
     let mut revisions = watch_from(arguments.rev.unwrap_or(1));
+    let mut is_complete = true;
     loop {
         match revisions.next_until(last).await {
             Ok(Some(revision)) => printer.print(&revision.events, None)?,
-            Ok(None) => return Ok(()),
+            Ok(None) => return check_complete(is_complete),
             Err(RevisionsError::Compacted { oldest }) => {
+                // By default, the history begins with the oldest revision that there is.
+                is_complete &= arguments.rev.is_none() && !printer.has_printed;
                 notify(&format!(
                     "history: the revisions before {oldest} were compacted; --backup reads them from a backup"
                 ));
@@ -78,6 +81,10 @@ async fn read_cluster(arguments: &HistoryArguments, printer: &mut Printer) -> Re
             Err(RevisionsError::Failed(error)) => return Err(error.into()),
         }
     }
+}
+
+fn check_complete(is_complete: bool) -> Result<(), Failure> {
+    if is_complete { Ok(()) } else { Err(Failure::new("history: the output is incomplete")) }
 }
 
 /// Old releases of etcd report the progress of a watch before it has caught up, so the history would end too early.
@@ -106,7 +113,8 @@ fn read_backup(
     let backup = open_backup(directory)?;
     let is_wanted = arguments.keys.contains();
     let mut damage = None;
-    for recorded in backup.changes(arguments.rev.unwrap_or(1)) {
+    let mut is_complete = true;
+    for (number, recorded) in backup.changes(arguments.rev.unwrap_or(1)).enumerate() {
         match recorded {
             Ok(Recorded::Revision(moment, mut events)) => {
                 events.retain(|event| event.kv.as_ref().is_some_and(|kv| is_wanted(&kv.key)));
@@ -114,11 +122,14 @@ fn read_backup(
                     printer.print(&events, Some(&format_time(moment.time_ms)))?;
                 }
             }
-            Ok(Recorded::Gap(missing)) => notify(&format!(
-                "history: the backup lacks the changes of the revisions {} to {}",
-                missing.start(),
-                missing.end()
-            )),
+            Ok(Recorded::Gap(missing)) => {
+                is_complete &= arguments.rev.is_none() && number == 0;
+                notify(&format!(
+                    "history: the backup lacks the changes of the revisions {} to {}",
+                    missing.start(),
+                    missing.end()
+                ));
+            }
             Err(error) => damage = damage.or(Some(error)),
         }
     }
@@ -126,7 +137,7 @@ fn read_backup(
     if let Ok(last) = backup.last() {
         notify(&format!("history: the backup ends with {}", describe(&last)));
     }
-    damage.map_or(Ok(()), |error| Err(Failure::new(error.to_string())))
+    damage.map_or_else(|| check_complete(is_complete), |error| Err(Failure::new(error.to_string())))
 }
 
 pub(super) fn open_backup(directory: &Path) -> Result<BackupDirectory, Failure> {

@@ -2,6 +2,7 @@
 
 use crate::client::{Connection, runtime};
 use crate::failure::Failure;
+use crate::output::notify_kept;
 use crate::output::{human_bytes, notify, print, print_json};
 use clap::Args;
 use driftless_backup::{SavedSnapshot, save_snapshot};
@@ -28,8 +29,9 @@ pub(crate) struct SaveArguments {
 pub(super) fn run(arguments: &SaveArguments) -> Result<(), Failure> {
     let path = &arguments.file;
     let cluster = arguments.connection.cluster()?;
-    let SavedSnapshot { bytes, is_confirmed, .. } =
+    let SavedSnapshot { bytes, is_confirmed, kept, .. } =
         runtime()?.block_on(save_snapshot(&cluster, path))?;
+    notify_kept(kept.as_deref());
     if !is_confirmed {
         notify(
             "no majority has confirmed the state of the member that sent the snapshot, so it \

@@ -73,7 +73,7 @@ fn a_cluster_takes_over_from_a_running_one() {
     assert_eq!(ready["revision"], expected[0]["revision"]);
     assert_eq!(content(&target.client(), &[]), expected);
 
-    let switch = follow(&source, &target, &["--switch"]).output().unwrap();
+    let switch = follow(&source, &target, &["--switch", "--rehearse"]).output().unwrap();
     let text = crate::common::succeeded(&switch);
     assert!(text.contains("\"switched\""), "{text}");
     // The first one notices that another command has switched.
@@ -105,7 +105,8 @@ fn users_of_the_source_are_copied() {
     source.exec(&["put", "k", "2", "--user", ROOT]);
     following.expect("\"ready\"");
     following.kill();
-    let switch = follow(&source, &target, &["--switch", "--user", ROOT]).output().unwrap();
+    let switch =
+        follow(&source, &target, &["--switch", "--rehearse", "--user", ROOT]).output().unwrap();
     assert!(crate::common::succeeded(&switch).contains("\"switched\""));
     let user = ["--user", ROOT];
     assert_eq!(content(&target.client(), &user), content(&source.client(), &user));
@@ -126,14 +127,14 @@ fn only_an_empty_cluster_can_follow_another_one() {
 fn the_new_cluster_can_have_the_id_of_the_source() {
     let source = single_with(&["--initial-cluster-id=f00d"]);
     source.exec(&["put", "k", "1"]);
-    let switch = follow(&source, &single(), &["--switch"]).output().unwrap();
+    let switch = follow(&source, &single(), &["--switch", "--rehearse"]).output().unwrap();
     crate::common::succeeded(&switch);
     let text = String::from_utf8(switch.stderr).unwrap();
     let option = "--initial-cluster-id=f00d";
     assert!(text.contains("and the source f00d.") && text.contains(option), "{text}");
 
     let mut target = single_with(&[option]);
-    let switch = follow(&source, &target, &["--switch"]).output().unwrap();
+    let switch = follow(&source, &target, &["--switch", "--rehearse"]).output().unwrap();
     assert!(crate::common::succeeded(&switch).contains("\"switched\""));
     assert_eq!(String::from_utf8(switch.stderr).unwrap(), "");
     // A restart needs no option, and ignores another one.
@@ -144,4 +145,20 @@ fn the_new_cluster_can_have_the_id_of_the_source() {
         target.expect_ready("n1");
     }
     assert_eq!(target.exec(&["get", "k", "--value-only"]), "1\n");
+}
+
+#[test]
+fn a_switch_needs_a_choice_and_can_block_the_source() {
+    let (source, target) = (single(), single());
+    source.exec(&["put", "k", "1"]);
+    let refused = failed(&follow(&source, &target, &["--switch"]).output().unwrap(), 2);
+    assert!(refused.contains("--block-source") && refused.contains("--rehearse"), "{refused}");
+
+    let switch = follow(&source, &target, &["--switch", "--block-source"]).output().unwrap();
+    let text = crate::common::succeeded(&switch);
+    assert!(text.contains("alarm disarm") && text.contains("\"switched\""), "{text}");
+    for write in [&["put", "k", "late"][..], &["del", "k"]] {
+        assert!(!source.run(write).status.success());
+    }
+    target.exec(&["put", "k", "2"]);
 }

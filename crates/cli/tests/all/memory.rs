@@ -338,6 +338,42 @@ async fn unread_sorted_lists_hold_the_budget_and_two_responses_for_each_core() {
     assert!(peak < 450 * MB + cores * 50 * MB, "{peak}");
 }
 
+/// Each small value follows a large one, which must neither be kept for the order nor with the small one.
+#[tokio::test]
+#[ignore = "long: .ci/run runs it"]
+async fn a_sorted_read_with_a_small_response_needs_little_memory() {
+    let member = Member::start();
+    let client = member.connect().await;
+    for (suffix, bytes) in [("b", MB / 2), ("a", 1)] {
+        for key in 0..300 {
+            put(&client, &format!("k{key:03}{suffix}"), bytes).await;
+        }
+    }
+
+    let before = member.peak_bytes();
+    for (target, order, limit, keys_only) in [
+        (pb::SortTarget::Value, pb::SortOrder::Descend, 0, true),
+        (pb::SortTarget::Value, pb::SortOrder::Ascend, 299, false),
+        (pb::SortTarget::Mod, pb::SortOrder::Descend, 299, false),
+    ] {
+        let sorted = pb::RangeRequest {
+            key: "k".into(),
+            range_end: "l".into(),
+            sort_target: target as i32,
+            sort_order: order as i32,
+            limit,
+            keys_only,
+            ..Default::default()
+        };
+        let mut messages =
+            call(&client, "KV/Range", encode(&sorted), true).await.messages().await.unwrap();
+        let response: pb::RangeResponse = messages.next().await.unwrap();
+        assert_eq!(response.kvs.len(), if keys_only { 600 } else { 299 });
+    }
+    let added = member.peak_bytes() - before;
+    assert!(added < 30 * MB, "{added}");
+}
+
 /// Each stream needs its own copy of a revision with many small events.
 #[tokio::test]
 #[ignore = "long: .ci/run runs it"]

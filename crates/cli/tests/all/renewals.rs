@@ -43,7 +43,7 @@ fn expect_gap(cluster: &Cluster, seen: i64) -> i64 {
     let resumed = cluster.run(&["watch", "--prefix", "", "--rev", &(seen + 1).to_string()]);
     assert!(failed(&resumed, 1).contains("compacted"));
     let next = put(cluster, "later");
-    assert!(seen < next && next < 1 << 53, "{seen}, {next}");
+    assert!(seen < next && next < 100_000_000_000_000, "{seen}, {next}");
     next
 }
 
@@ -74,6 +74,72 @@ fn watchers_notice_each_restore_and_a_restart_changes_nothing() {
         seen += 1;
         assert_eq!(cluster.json(&["get", "saved"])["kvs"][0]["mod_revision"], saved);
     }
+}
+
+fn undo(cluster: &mut Cluster, name: &str, label: &str) {
+    cluster.kill(name);
+    let directory = cluster.data_dir(name);
+    succeeded(&driftless(["data", "undo", label, "--data-dir", directory.to_str().unwrap()]));
+}
+
+#[test]
+fn watchers_notice_the_undo_of_a_restore() {
+    const ALL: [&str; 3] = ["n1", "n2", "n3"];
+    let mut cluster = Cluster::of_three();
+    let file = save(&cluster, &[]);
+    let kept = put(&cluster, "kept");
+    for name in ALL {
+        cluster.kill(name);
+        succeeded(&restore(&cluster, name, 3, &file, &["--replace", "mistake"]));
+    }
+    start(&mut cluster, &ALL);
+    let seen = put(&cluster, "undone");
+
+    for name in ALL {
+        undo(&mut cluster, name, "mistake");
+    }
+    start(&mut cluster, &ALL[..2]);
+    let seen = expect_gap(&cluster, seen);
+    start(&mut cluster, &ALL[2..]);
+    assert_eq!(put(&cluster, "later"), seen + 1);
+    assert_eq!(cluster.json(&["get", "kept"])["kvs"][0]["mod_revision"], kept);
+}
+
+#[test]
+fn the_undo_of_a_wipe_or_of_an_unused_restore_keeps_the_revisions() {
+    let mut cluster = Cluster::of_one();
+    let file = save(&cluster, &[]);
+    let seen = put(&cluster, "kept");
+    let directory = cluster.data_dir("n1").to_str().unwrap().to_owned();
+
+    cluster.stop("n1");
+    succeeded(&restore(&cluster, "n1", 1, &file, &["--replace", "unused"]));
+    succeeded(&driftless(["data", "undo", "unused", "--data-dir", &directory]));
+    succeeded(&driftless(["data", "set-aside", "wipe", "--data-dir", &directory]));
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
+    cluster.expect_ready("n1");
+    undo(&mut cluster, "n1", "wipe");
+
+    start(&mut cluster, &["n1"]);
+    assert_eq!(put(&cluster, "later"), seen + 1);
+}
+
+#[test]
+fn a_recovery_beside_a_majority_that_serves_needs_force() {
+    let mut cluster = Cluster::of_three();
+    cluster.kill("n3");
+    let seen = put(&cluster, "kept");
+    let directory = cluster.data_dir("n3").to_str().unwrap().to_owned();
+
+    assert!(failed(&driftless(["recover", &directory]), 1).contains("still run as a cluster"));
+    cluster.restart("n3", &["--force-new-cluster"]);
+    cluster.process("n3").expect("still run as a cluster");
+    cluster.kill("n3");
+    start(&mut cluster, &["n3"]);
+    assert_eq!(put(&cluster, "later"), seen + 1);
+
+    cluster.kill("n3");
+    succeeded(&driftless(["recover", "--force", &directory]));
 }
 
 #[test]
@@ -153,4 +219,34 @@ fn clusters_from_one_file_refuse_each_others_tokens() {
         assert!(read(&copy).contains(" 200 "), "{}", read(&copy));
         assert!(read(&production).contains("invalid auth token"), "{}", read(&production));
     }
+}
+
+#[test]
+fn a_snapshot_replaces_only_an_older_one_of_its_history() {
+    let mut cluster = Cluster::of_one();
+    let is_kept = |cluster: &Cluster, number: u32| {
+        cluster.home.path().join(format!("backup.db.kept-{number}")).exists()
+    };
+    let file = cluster.home.path().join("backup.db").to_str().unwrap().to_owned();
+    let save = |cluster: &Cluster| succeeded(&cluster.run(&["snapshot", "save", &file]));
+    for _ in 0..3 {
+        let revision = put(&cluster, "key");
+        cluster.exec(&["compact", &revision.to_string()]);
+        save(&cluster);
+    }
+    assert!(!is_kept(&cluster, 1));
+
+    // The emptied cluster has the same ID and the same keys, and outgrows the backup.
+    let backup = std::fs::read(&file).unwrap();
+    cluster.stop("n1");
+    std::fs::remove_dir_all(cluster.data_dir("n1")).unwrap();
+    cluster.start("n1", "new", &cluster.initial_cluster(1), &[]);
+    cluster.expect_ready("n1");
+    for _ in 0..20 {
+        put(&cluster, "key");
+    }
+    save(&cluster);
+    save(&cluster);
+    assert_eq!(std::fs::read(format!("{file}.kept-1")).unwrap(), backup);
+    assert!(!is_kept(&cluster, 2));
 }

@@ -325,6 +325,10 @@ fn the_history_has_each_change_once_and_names_what_it_lacks() {
     assert!(String::from_utf8_lossy(&damaged.stderr).contains(last_log.to_str().unwrap()));
     cluster.exec(&["compact", "100"]);
     assert!(notices(&["history", "--prefix", ""]).contains("before 100 were compacted"));
+    let incomplete = cluster.run(&["history", "--prefix", "", "--rev", "50"]);
+    assert_eq!(incomplete.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&incomplete.stderr).contains("the output is incomplete"));
+    succeeded(&cluster.run(&["history", "--prefix", "", "--rev", "100"]));
 }
 
 #[test]

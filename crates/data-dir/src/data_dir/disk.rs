@@ -1,7 +1,7 @@
 //! The operations that change a data directory. Their errors name the file. Tests run them on a
 //! [simulated disk](super::simulated).
 
-use rustix::fs::{CWD, RenameFlags, renameat_with};
+use rustix::fs::{CWD, FlockOperation, RenameFlags, flock, renameat_with};
 use rustix::io::Errno;
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
@@ -59,6 +59,16 @@ pub(super) fn file_options() -> OpenOptions {
     let mut options = OpenOptions::new();
     options.write(true).mode(0o600);
     options
+}
+
+/// Locks a file exclusively. `None` if another process has locked it. On NFS, that needs a file that is open for writing.
+pub(super) fn try_lock(path: &Path) -> io::Result<Option<File>> {
+    let file = file_options().open(path).map_err(naming(path))?;
+    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        Ok(()) => Ok(Some(file)),
+        Err(Errno::WOULDBLOCK) => Ok(None),
+        Err(error) => Err(naming(path)(error.into())),
+    }
 }
 
 /// Creates a file that does not exist.

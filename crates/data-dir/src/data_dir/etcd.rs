@@ -7,15 +7,14 @@
 //! member/etcd/                    the same folder, once the takeover has ended for this member
 //! ```
 
-use super::disk::{
-    create_directory, exchange, is_mount_point, names_in, naming, remove, rename, sync,
-};
+use super::disk::try_lock;
+use super::disk::{create_directory, exchange, is_mount_point, names_in, remove, rename, sync};
 use super::fence::{FENCED_DATABASE, FENCED_LOG, KEPT, PROMISE, TAKEOVER};
 use super::inventory::is_file_of_etcd_log;
 use super::{DataDir, DataDirError, ETCD_LOG, GUARD, GUARD_TEXT, Inventory, MEMBER, Stage};
 use driftless::OpenError;
 use driftless_takeover::Position;
-use rustix::fs::{Access, FlockOperation, access, flock};
+use rustix::fs::{Access, access};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
@@ -147,11 +146,8 @@ impl EtcdDir {
 
     /// Keeps both programs out. Fails while one of them uses etcd's files.
     pub(crate) fn lock(&self) -> io::Result<fs::File> {
-        let path = self.database().join("db");
-        let database = fs::File::open(&path).map_err(naming(&path))?;
-        flock(&database, FlockOperation::NonBlockingLockExclusive)
-            .map_err(|_| io::Error::other("the member is running: stop it first"))?;
-        Ok(database)
+        let lock = try_lock(&self.database().join("db"))?;
+        lock.ok_or_else(|| io::Error::other("the member is running: stop it first"))
     }
 
     /// Lets etcd start again. Its log must contain all promises of the member, and the node must have no

@@ -13,8 +13,11 @@
 //! The name of the folder is the whole record of the progress. So only renames follow the preparation,
 //! and an undo needs no disk space. The numbers order the replacements of one directory without a clock.
 
-use super::disk::{copy, create_directory, create_file, names_in, naming, remove, rename, sync};
+use super::disk::{
+    copy, create_directory, create_file, names_in, naming, remove, rename, sync, try_lock,
+};
 use super::inventory::LOCKED_FILES;
+use super::renewal::renew_after_undo;
 use super::replacement_names::{
     FolderName, HAD_DATA, NEW, OLD, Phase, SOURCE, WAL_DIR, log_folder,
 };
@@ -53,6 +56,9 @@ pub struct Replacement {
 }
 
 impl Replacement {
+    /// The source of a replacement that leaves the member without data.
+    pub const SET_ASIDE: &str = "`driftless data set-aside`";
+
     /// Finds the replacement with this label, which must be [valid](Self::parse_label), in the directory of a
     /// member.
     pub fn open(root: &Path, wal_dir: Option<&Path>, label: &str) -> Result<Self, Refusal> {
@@ -157,12 +163,21 @@ impl Replacement {
         (self.name.phase == Phase::Prepared).then(|| self.folder().join(NEW))
     }
 
-    /// Puts the prepared data in place of the old data.
+    /// Puts the prepared data in place of the old data. After a failure, the old data is in place again if possible.
     pub fn finish(&mut self) -> Result<Outcome, Refusal> {
         if self.name.phase == Phase::Done {
             return Ok(Outcome::AlreadyFinished);
         }
         let (inventory, _locks) = self.begin_to_move()?;
+        let exchanged = self.exchange(&inventory);
+        if exchanged.is_err() {
+            // If this fails too, the member refuses to start, and names the commands that continue.
+            let _ = self.return_to_prepared();
+        }
+        exchanged.map(|()| Outcome::Changed)
+    }
+
+    fn exchange(&mut self, inventory: &Inventory) -> Result<(), Refusal> {
         if self.name.phase == Phase::Prepared {
             self.create_log_folder()?;
             remove(&self.folder().join(HAD_DATA))?;
@@ -172,7 +187,7 @@ impl Replacement {
             self.advance(Phase::OldOut)?;
         }
         if self.name.phase == Phase::OldOut {
-            self.move_out(&inventory, OLD)?;
+            self.move_out(inventory, OLD)?;
             self.advance(Phase::NewIn)?;
         }
         assert_eq!(self.name.phase, Phase::NewIn, "`begin` and `prepared` come first");
@@ -191,8 +206,20 @@ impl Replacement {
             restored.record_log(wal_dir)?;
             owner.as_ref().map_or(Ok(()), Owner::restore)?;
         }
-        self.advance(Phase::Done)?;
-        Ok(Outcome::Changed)
+        Ok(self.advance(Phase::Done)?)
+    }
+
+    /// Takes the phases of [`Self::exchange`] backwards, so that the command can be repeated.
+    fn return_to_prepared(&mut self) -> io::Result<()> {
+        if self.name.phase == Phase::NewIn {
+            self.move_out(&self.inventory()?, NEW)?;
+            self.advance(Phase::OldOut)?;
+        }
+        if self.name.phase == Phase::OldOut {
+            self.places().iter().try_for_each(|place| place.move_in(OLD))?;
+            self.advance(Phase::Prepared)?;
+        }
+        Ok(())
     }
 
     /// Puts the old data back, from any phase.
@@ -206,6 +233,12 @@ impl Replacement {
             _ => {}
         }
         let (inventory, _locks) = self.begin_to_move()?;
+        if self.name.phase == Phase::Done {
+            let content =
+                inventory.replaced(&self.name.label).and_then(|it| it.content.as_ref().ok());
+            let is_restored = content.is_none_or(|it| !it.source.starts_with(Self::SET_ASIDE));
+            renew_after_undo(&self.root, &self.folder().join(OLD), is_restored)?;
+        }
         if matches!(self.name.phase, Phase::NewIn | Phase::Done | Phase::NewOut) {
             self.create_log_folder()?;
             self.advance(Phase::NewOut)?;
@@ -243,11 +276,7 @@ impl Replacement {
         let wal_dir = inventory.check_move(&self.name.label)?;
         inventory.check_stopped(wal_dir)?;
         self.wal_dir = wal_dir.map(|it| it.path.clone());
-        let lock = |path: PathBuf| {
-            let file = File::open(&path).map_err(naming(&path))?;
-            let locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
-            locked.map(|()| file).map_err(|_| Refusal::Running)
-        };
+        let lock = |path: PathBuf| try_lock(&path)?.ok_or(Refusal::Running);
         let paths =
             LOCKED_FILES.iter().map(|name| self.root.join(name)).filter(|path| path.is_file());
         let locks = paths.map(lock).collect::<Result<_, _>>()?;
@@ -283,6 +312,8 @@ impl Replacement {
         let mut next = FolderName { phase, ..self.name.clone() };
         if phase == Phase::OldOut {
             next.number = self.others.iter().map(|it| it.number).max().unwrap_or(0) + 1;
+        } else if phase == Phase::Prepared {
+            next.number = 0;
         }
         if phase != self.name.phase {
             // An earlier call may have been killed after it had moved data.

@@ -126,6 +126,30 @@ fn copies_of(content: &str) -> usize {
 }
 
 #[test]
+fn a_restore_that_fails_leaves_the_old_data_in_place() {
+    for files in [&OLD_FILES[..], &RELEASED_FILES] {
+        let mut failures = 0;
+        for operations in 0.. {
+            let (machine, mut result) = (Machine::with(files), None);
+            if !with_fault(Fault::FullDisk, operations, || result = Some(machine.restore("b"))) {
+                break;
+            }
+            if result.unwrap().is_err() {
+                failures += 1;
+                assert_eq!(
+                    machine.live(),
+                    Some(vec!["old".to_owned(); files.len()]),
+                    "{operations}"
+                );
+            }
+            machine.restore("b").unwrap();
+            assert_eq!(machine.live().unwrap(), ["b"; 2]);
+        }
+        assert!(failures > 8, "the faults have had no effect");
+    }
+}
+
+#[test]
 #[ignore = "long: .ci/run runs it"]
 fn an_interrupted_restore_can_be_finished_or_undone() {
     for files in [&OLD_FILES[..], &RELEASED_FILES, &[]] {

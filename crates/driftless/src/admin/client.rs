@@ -4,13 +4,15 @@ use super::protocol::AdminError::{self, Negative, Refused, Unavailable};
 use super::protocol::{DENIED, GREETING, Head, LINE_BYTES_MAX, Request};
 use crate::handle::TIMEOUT;
 use crate::storage::disk::{ADMIN_SOCKET, RealDisk};
-use crate::storage::export_file::{self, Export};
 use crate::storage::whole_file;
+use crate::storage::{backup_file, export_file};
 use crate::system::SocketFile;
+use driftless_node::codec::BootstrapId;
 use driftless_node::raft::Position;
 use socket2::Socket;
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// No text of a member is longer.
 const TEXT_BYTES_MAX: u64 = 16 << 20;
@@ -21,22 +23,33 @@ pub fn ask(directory: &Path, request: Request<'_>) -> Result<String, AdminError>
     body.text().map_err(|error| explain(directory, &error))
 }
 
-/// Sends a request for an export, and writes the reply to `file`, which belongs to the user of this process. Returns the
-/// last entry of the exported group, or `None` for a backup of all groups.
-pub fn export(
-    directory: &Path,
-    request: Request<'_>,
-    file: &Path,
-) -> Result<Option<Position>, AdminError> {
+/// The result of an [`export`].
+#[derive(Debug)]
+pub struct Exported {
+    /// The last entry of the exported group, or `None` for a backup of all groups.
+    pub last: Option<Position>,
+    /// The new name of a file that was in the way.
+    pub kept: Option<PathBuf>,
+}
+
+/// Sends a request for an export, and writes the reply to `file`, which belongs to the user of this process.
+pub fn export(directory: &Path, request: Request<'_>, file: &Path) -> Result<Exported, AdminError> {
     let written = match send(directory, request)? {
         (Head::Export(last, agreed), body) => {
-            export_file::write(file, Export { last, agreed, state: Box::new(body) }).map(Some)
+            let bootstrap = |mut body: Body| {
+                let number = read_line(&mut body.stream).ok().and_then(|line| line.parse().ok());
+                number.map_or_default(BootstrapId)
+            };
+            let kept = export_file::write_stream(file, (last, agreed), body, bootstrap);
+            kept.map(|kept| Exported { last: Some(last), kept })
         }
-        (Head::Backup, mut body) => whole_file::write(file, |file| {
-            whole_file::copy(&mut body, file)?;
-            read_reply(directory, body.stream).map(drop).map_err(io::Error::other)
-        })
-        .map(|()| None),
+        (Head::Backup, mut body) => {
+            let write = |file: &File| {
+                whole_file::copy(&mut body, file)?;
+                read_reply(directory, body.stream).map(drop).map_err(io::Error::other)
+            };
+            backup_file::write(file, write).map(|kept| Exported { last: None, kept })
+        }
         _ => return Err(explain(directory, &ErrorKind::InvalidData.into())),
     };
     written.map_err(|error| match error.downcast() {

@@ -116,8 +116,16 @@ async fn send_backup(stream: &mut UnixStream, mut parts: BackupParts) -> io::Res
 
 /// Sends the state. The client writes the file, so the member opens no path that a client names.
 async fn send_export(stream: &mut UnixStream, export: Export) -> io::Result<()> {
-    let Export { last, agreed, mut state } = export;
+    let Export { last, agreed, bootstrap, state } = export;
     send(stream, format!("{}\n", Head::Export(last, agreed)).as_bytes()).await?;
+    send_state(stream, state).await?;
+
+    // A command that does not know this line has ended before it.
+    let _ = send(stream, format!("{}\n", bootstrap.0).as_bytes()).await;
+    Ok(())
+}
+
+async fn send_state(stream: &mut UnixStream, mut state: Box<dyn Read + Send>) -> io::Result<()> {
     loop {
         let read = move || {
             let mut chunk = Vec::new();

@@ -5,19 +5,24 @@
 //! A start that chooses its own ID leaves a mark too, its [`Intent`].
 
 use super::protocol::AdminError::{self, Refused};
+use crate::storage::backup_file;
 use crate::storage::disk::{INTENT_PREFIX, START_FROM};
 use crate::storage::export_file::{self, ExportFileError};
 use crate::storage::restore::{Restoring, files_in};
 use crate::system::{Directory, path_from_bytes};
-use driftless_host::BackupFile;
 use driftless_node::Report;
+use driftless_node::codec::Versions;
 use driftless_node::codec::frame::HelloRefusal;
 use std::fs::{self, File};
-use std::io::{self, BufReader, ErrorKind, Write};
+use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 /// An empty file. The member never opens it, so its owner does not matter.
 const REPLACE_DISK: &str = "replace-lost-disk";
+
+/// Follows [`INTENT_PREFIX`] in the name of an empty file, and is followed by the checksum of the verified file. Earlier
+/// releases read the whole mark as a path, but ignore and remove such a file.
+const VERIFIED: &str = "restore-";
 
 pub(crate) enum Mark {
     ReplaceDisk,
@@ -39,7 +44,8 @@ pub(crate) fn write_intent(directory: &Path, intent: Intent) -> io::Result<()> {
         Intent::Bootstrap => format!("{INTENT_PREFIX}bootstrap"),
         Intent::Join(id) => format!("{INTENT_PREFIX}join-as-{id}"),
     };
-    for old in intent_files(directory)?.into_iter().chain([REPLACE_DISK.to_owned()]) {
+    let intents = intent_files(directory)?.into_iter().filter(|name| checksum_in(name).is_none());
+    for old in intents.chain([REPLACE_DISK.to_owned()]) {
         match fs::remove_file(directory.join(old)) {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             _ => {}
@@ -70,31 +76,38 @@ fn intent_files(directory: &Path) -> io::Result<Vec<String>> {
 
 /// Marks an empty `directory` as the replacement of a lost disk.
 pub fn mark_as_replacement(directory: &Path) -> Result<(), AdminError> {
-    write(directory, REPLACE_DISK, &[])
+    write(directory, &[(REPLACE_DISK, &[])])
 }
 
 /// Verifies `file`, which is an export or a backup of hosts, and marks an empty `directory` to start from it.
 /// Returns a description of the file.
 pub fn mark_for_restore(directory: &Path, file: &Path) -> Result<String, AdminError> {
     let verify = || {
-        let description = match export_file::read(file) {
-            Ok((export, _)) => format!(
-                "an export after entry {}, for a single cluster and not for hosts",
-                export.last.index.0
-            ),
+        let (description, checksum) = match export_file::read(file) {
+            Ok((export, checksum)) => {
+                let last = export.last.index.0;
+                (
+                    format!("an export after entry {last}, for a single cluster and not for hosts"),
+                    checksum,
+                )
+            }
             Err(ExportFileError::NotAnExport) if export_file::is_plain_database(file)? => {
-                "an SQLite database, which the member checks when it starts".to_owned()
+                let (_, checksum) = export_file::read_database(file, Versions::default())?;
+                ("an SQLite database, which the member checks when it starts".to_owned(), checksum)
             }
             Err(ExportFileError::NotAnExport) => {
-                BackupFile::verify(Box::new(BufReader::new(File::open(file)?)))?.describe()
+                let backup = backup_file::open(file)?;
+                (backup.describe(), backup.id())
             }
             Err(error) => return Err(io::Error::other(error)),
         };
-        Ok((file.canonicalize()?, description))
+        Ok((file.canonicalize()?, description, checksum))
     };
-    let (path, description) =
+    let (path, description, checksum) =
         verify().map_err(|error| Refused(format!("cannot restore {}: {error}", file.display())))?;
-    write(directory, START_FROM, path.as_os_str().as_encoded_bytes())?;
+
+    let verified = format!("{INTENT_PREFIX}{VERIFIED}{checksum:x}");
+    write(directory, &[(&verified, &[]), (START_FROM, path.as_os_str().as_encoded_bytes())])?;
     if is_replaced(directory, &path) {
         // The file has come from a machine whose clock is ahead.
         let date_mark = || {
@@ -107,15 +120,23 @@ pub fn mark_for_restore(directory: &Path, file: &Path) -> Result<String, AdminEr
     Ok(description)
 }
 
-/// Whether `file` was written after the mark that names it, for example by the next backup. Earlier releases read the
-/// whole mark as a path, so it has no room for a checksum.
+/// The checksum of the file that was verified for the mark. The command of release 0.2.0 records none.
+pub(crate) fn verified_checksum(directory: &Path) -> io::Result<Option<u64>> {
+    Ok(intent_files(directory)?.iter().find_map(|name| checksum_in(name)))
+}
+
+fn checksum_in(name: &str) -> Option<u64> {
+    u64::from_str_radix(name.strip_prefix(INTENT_PREFIX)?.strip_prefix(VERIFIED)?, 16).ok()
+}
+
+/// Whether `file` was written after the mark that names it. This is all that release 0.2.0 records and checks.
 pub(crate) fn is_replaced(directory: &Path, file: &Path) -> bool {
     let modified = |path: &Path| path.metadata().and_then(|it| it.modified()).ok();
     modified(&directory.join(START_FROM)).is_some_and(|marked| modified(file) > Some(marked))
 }
 
-/// Replaces any mark. The directory must exist, because only the operator knows its owner.
-fn write(directory: &Path, name: &str, content: &[u8]) -> Result<(), AdminError> {
+/// Replaces any mark by these files, each with its content. The directory must exist, because only the operator knows its owner.
+fn write(directory: &Path, files: &[(&str, &[u8])]) -> Result<(), AdminError> {
     let shown = directory.display();
     let failed = |error: io::Error| match error.kind() {
         ErrorKind::NotFound => Refused(format!(
@@ -123,7 +144,8 @@ fn write(directory: &Path, name: &str, content: &[u8]) -> Result<(), AdminError>
         )),
         _ => Refused(format!("cannot prepare {shown}: {error}")),
     };
-    let repeats_restore = name == START_FROM && Restoring::is_incomplete(directory);
+    let repeats_restore =
+        files.iter().any(|(name, _)| *name == START_FROM) && Restoring::is_incomplete(directory);
     if !repeats_restore
         && files_in(directory).map_err(failed)?.iter().any(|file| !file.ends_with(REPLACE_DISK))
     {
@@ -133,13 +155,13 @@ fn write(directory: &Path, name: &str, content: &[u8]) -> Result<(), AdminError>
         )));
     }
     remove(directory);
-    let create = || {
+    let create = |&(name, content): &(&str, &[u8])| {
         let mut mark = File::create_new(directory.join(name))?;
         mark.write_all(content)?;
         mark.sync_all()?;
         Directory::open(directory)?.sync()
     };
-    create().map_err(failed)
+    files.iter().try_for_each(create).map_err(failed)
 }
 
 pub(crate) fn read(directory: &Path) -> io::Result<Option<Mark>> {

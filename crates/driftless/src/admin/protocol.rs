@@ -44,6 +44,8 @@ pub enum Request<'a> {
     HandOver,
     /// Moves all groups away from a host.
     Drain(&'a str),
+    /// Lets a drained host get members again.
+    Undrain(&'a str),
     /// Moves a group to these hosts, which are separated by commas.
     MoveGroup(u64, &'a str),
     /// Shows the recovery of the groups without a majority.
@@ -83,6 +85,7 @@ impl<'a> Request<'a> {
             ["may-stop"] => Self::MayStop,
             ["hand-over"] => Self::HandOver,
             ["drain", host] => Self::Drain(host),
+            ["undrain", host] => Self::Undrain(host),
             ["move-group", group, hosts] => Self::MoveGroup(group.parse().ok()?, hosts),
             ["plan-recovery"] => Self::PlanRecovery,
             ["recover", code] => Self::Recover(code.parse().ok()?),
@@ -117,6 +120,7 @@ impl fmt::Display for Request<'_> {
             Self::MayStop => f.write_str("may-stop"),
             Self::HandOver => f.write_str("hand-over"),
             Self::Drain(host) => write!(f, "drain {host}"),
+            Self::Undrain(host) => write!(f, "undrain {host}"),
             Self::MoveGroup(group, hosts) => write!(f, "move-group {group} {hosts}"),
             Self::PlanRecovery => f.write_str("plan-recovery"),
             Self::Recover(code) => write!(f, "recover {code}"),

@@ -9,14 +9,13 @@ use crate::host::{
 use crate::metrics::Counters;
 use crate::operations::join as joining;
 use crate::running::on_new_thread;
+use crate::storage::backup_file;
 use crate::storage::disk::RealDisk;
 use crate::storage::metered::Metered;
 use crate::storage::restore::Restoring;
 use crate::storage::{InitialState, open_log};
-use driftless_host::{BackupFile, Files, HOST_ID_MAX, LogPort, METADATA_GROUP, restore};
+use driftless_host::{Files, HOST_ID_MAX, LogPort, METADATA_GROUP, restore};
 use driftless_node::log::{Identity, Options as LogOptions, Owner};
-use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -80,6 +79,11 @@ impl Builder<Groups> {
         if self.members.keys().any(|id| id.0 > HOST_ID_MAX) {
             return Err("the ID of a host must be below 1,000,000");
         }
+        if self.machine.need_directory() {
+            return Err(
+                "a host cannot keep the files of this state machine, such as its SQLite database: run it with `Builder::start`",
+            );
+        }
         if self.options.witness {
             return Err("a host cannot be a witness: use `Handle::add_witness` for a group");
         }
@@ -91,9 +95,9 @@ impl Builder<Groups> {
 
     /// Creates the data directory from a backup.
     fn restore_host(&self, file: &Path, mut options: LogOptions) -> Result<(), StartError> {
-        let mut backup = File::open(file)
-            .and_then(|opened| BackupFile::verify(Box::new(BufReader::new(opened))))
+        let mut backup = backup_file::open(file)
             .map_err(|error| StartError::Export { file: file.to_owned(), error: error.into() })?;
+        self.check_verified(file, backup.id())?;
         log::info!(
             "host {} restores its groups from {}, {}",
             self.node_id.0,

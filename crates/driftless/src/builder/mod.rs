@@ -96,6 +96,8 @@ pub struct Builder<M> {
     pub(crate) has_heartbeat_interval: bool,
     log_options: Option<LogOptions>,
     pub(crate) origin: Origin,
+    /// The checksum of the file that `driftless app restore` has verified.
+    verified: Option<u64>,
     /// The members of a cluster that has added this member as a learner. It then promotes itself.
     added_to: BTreeMap<NodeId, String>,
     hints: Option<Hints>,
@@ -147,6 +149,7 @@ impl<M> Builder<M> {
             has_heartbeat_interval: false,
             log_options: None,
             origin: Origin::Bootstrap,
+            verified: None,
             added_to: BTreeMap::new(),
             hints: None,
             labels: None,
@@ -280,8 +283,8 @@ impl<M> Builder<M> {
     /// An address with the scheme `https` is encrypted, and an address with `http` is not. An
     /// address without a scheme is encrypted if `tls` has a certificate.
     ///
-    /// This also covers the client port, unless that has [its own](crate::ClientPort::tls)
-    /// certificates. Use a separate CA for clients, because any certificate of this CA may vote.
+    /// This also covers the client port, unless that has [its own](crate::ClientPort::tls) certificates. It needs
+    /// them if `tls` requires certificates: the start fails if the certificate of a client could pass for that of a member.
     #[cfg(feature = "tls")]
     #[must_use]
     pub fn tls(mut self, tls: driftless_tls::Tls) -> Self {
@@ -319,8 +322,9 @@ impl<M> Builder<M> {
         }
         let requires_certificates =
             self.security.as_ref().is_some_and(|it| it.requires_certificates());
-        self.options.allows_joins |=
-            requires_certificates && address::parse(listen_at).all(|it| it.uses_tls(true));
+        self.options.allows_joins |= requires_certificates
+            && !self.options.is_cluster_closed
+            && address::parse(listen_at).all(|it| it.uses_tls(true));
         Ok(listener)
     }
 
@@ -340,11 +344,13 @@ impl<M> Builder<M> {
                     "a member that joins cannot be restored: start it with the list of all members, or empty its data directory",
                 ));
             }
-            Some(Mark::StartFrom(file)) if marks::is_replaced(&directory, &file) => {
-                let why = "it has changed since `driftless app restore`: repeat that command";
-                return Err(StartError::Export { file, error: std::io::Error::other(why).into() });
+            Some(Mark::StartFrom(file)) => {
+                self.verified = marks::verified_checksum(&directory).map_err(failed)?;
+                if self.verified.is_none() && marks::is_replaced(&directory, &file) {
+                    return Err(start_from::has_changed(&file));
+                }
+                self.origin = Origin::Export(file);
             }
-            Some(Mark::StartFrom(file)) => self.origin = Origin::Export(file),
             None => {}
         }
         self.directory = directory;
@@ -484,9 +490,9 @@ impl<M: StateMachine> Builder<M> {
         });
         let consensus = consensus.log_reports_with(ReportLogger::new(Some(hints), self.labels));
         let mut admin = None;
+        let respondent = Respondent::new(&handle, self.cluster_id, &options);
+        links.inquiries.get_or_init(|| respondent.clone().into_handler());
         if self.has_admin_socket {
-            let respondent = Respondent::new(&handle, self.cluster_id, &options);
-            links.inquiries.get_or_init(|| respondent.clone().into_handler());
             let inquirer = Some(Inquirer { respondent, security: self.security });
             let service = MemberService { handle: handle.clone(), is_replacement, inquirer };
             admin = AdminThread::start(disk, node_id, Arc::new(service));

@@ -29,6 +29,24 @@ impl<M> Builder<M> {
         self.origin = Origin::Export(file.into());
         self
     }
+
+    /// Fails if `driftless app restore` has verified another content of `file` than that with `checksum`. The upper half of
+    /// the checksum of a plain database depends on the program.
+    pub(super) fn check_verified(&self, file: &Path, checksum: u64) -> Result<(), StartError> {
+        match self.verified {
+            Some(verified)
+                if verified != checksum && verified != checksum & u64::from(u32::MAX) =>
+            {
+                Err(has_changed(file))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+pub(super) fn has_changed(file: &Path) -> StartError {
+    let why = "it has changed since `driftless app restore`: repeat that command";
+    StartError::Export { file: file.to_owned(), error: std::io::Error::other(why).into() }
 }
 
 impl<M: StateMachine> Builder<M> {
@@ -37,8 +55,9 @@ impl<M: StateMachine> Builder<M> {
         let refused = |error| StartError::Export { file: file.to_owned(), error };
         let supported =
             Versions { protocol: Version::NEWEST, machine: self.machine.newest_version() };
-        let (Export { last, agreed, state }, checksum) =
+        let (Export { last, agreed, state, .. }, checksum) =
             self.read_state(file, supported).map_err(refused)?;
+        self.check_verified(file, checksum)?;
         if !supported.covers(agreed) {
             return Err(refused(ExportFileError::OlderProgram { supported, agreed }));
         }

@@ -80,6 +80,10 @@ impl Host {
                 log::warn!("an operator has chosen the state of this host for {count} groups");
                 format!("Groups for which the state of this host is chosen: {count}.\n")
             }
+            Request::Undrain(word) => {
+                self.undrain(host_id(word)?).await?;
+                format!("Host {word} can get members again.\n")
+            }
             Request::Drain(word) => {
                 self.drain(host_id(word)?).await?;
                 format!(

@@ -6,8 +6,10 @@ use super::handle::Host;
 use super::inbox::HostMessage;
 use super::tasks;
 use crate::admin::connection::BackupParts;
+use crate::storage::backup_file;
 use crate::storage::export_file::{self, Export, ExportFileError, Exported};
 use crate::storage::whole_file;
+use driftless_host::BackupFile;
 use driftless_host::{Backup, BackupRequest, Command, Import, Reply};
 use driftless_node::RequestError;
 use driftless_node::codec::{Version, Versions};
@@ -47,11 +49,15 @@ impl Host {
         };
         let path = file.as_ref().to_owned();
         let write = move || {
-            whole_file::write(&path, |file| whole_file::copy(&mut content, file).map(drop)).map_err(
-                |error| {
-                    GroupError::Incomplete(format!("cannot export to {}: {error}", path.display()))
-                },
-            )
+            let written =
+                backup_file::write(&path, |file| whole_file::copy(&mut content, file).map(drop));
+            let kept = written.map_err(|error| {
+                GroupError::Incomplete(format!("cannot export to {}: {error}", path.display()))
+            })?;
+            if let Some(kept) = kept {
+                log::warn!("{}", whole_file::kept_notice(&kept));
+            }
+            Ok(())
         };
         tasks::blocking(write).await?
     }
@@ -85,7 +91,7 @@ impl Host {
                 GroupError::Invalid(format!("cannot import {}: {error}", path.display()))
             })
         };
-        let (Export { last, agreed, state }, checksum) = tasks::blocking(open).await??;
+        let (Export { last, agreed, state, .. }, checksum) = tasks::blocking(open).await??;
         match self
             .change_group(group, &hosts, &Command::Import(group, hosts.clone(), checksum))
             .await
@@ -164,7 +170,9 @@ impl Host {
         without: &BTreeSet<GroupId>,
         parts: &mpsc::Sender<Result<Vec<u8>, String>>,
     ) -> Result<(), String> {
-        let id = getrandom::u64().map_err(|error| error.to_string())?;
+        let bootstrap = self.metadata.shared.views.lineage.borrow().bootstrap;
+        let id =
+            BackupFile::new_id(bootstrap, getrandom::u64().map_err(|error| error.to_string())?);
         let this_host = self.id();
         let mut backup =
             self.read_metadata(|metadata| Backup::new(metadata, this_host, id, without));

@@ -184,7 +184,7 @@ impl Host {
                     None => "a host".to_owned(),
                 };
                 let why =
-                    format!("{host} is being removed: choose another, and complete `remove_host`");
+                    format!("{host} is drained or being removed: choose another, or `undrain` it");
                 Err(GroupError::Invalid(why))
             }
             reply => Err(refusal(group, reply)),

@@ -35,6 +35,7 @@ pub(super) struct GroupKind {
     pub(super) new_handle: fn(HandleParts) -> MemberHandle,
     /// A typed state machine has no files, so a second one of the same member does no harm.
     pub(super) is_typed: bool,
+    needs_directory: bool,
 }
 
 impl Groups {
@@ -81,6 +82,11 @@ impl Groups {
         Self { port: Some(port.into()), ..self }
     }
 
+    /// Whether one of the state machines needs a folder, which a host does not offer.
+    pub(crate) fn need_directory(&self) -> bool {
+        self.kinds.0.iter().any(|kind| kind.needs_directory)
+    }
+
     fn with_kind<M: StateMachine>(
         mut self,
         ids: impl RangeBounds<u64>,
@@ -104,6 +110,7 @@ impl Groups {
             new_machine: Box::new(move |group, member| erased(new_machine(group, member))),
             new_handle,
             is_typed: !M::takes_any_bytes(),
+            needs_directory: M::needs_directory(),
         });
         self
     }

@@ -58,7 +58,7 @@ impl Host {
     /// its new hosts [as a new group does](Self::create_group_anywhere). Like any move, this removes learners and witnesses.
     ///
     /// The call moves all groups that can move, and then fails with those that remain. If it is interrupted,
-    /// repeat it. The host accepts new groups until it is [removed](Self::remove_host).
+    /// repeat it. Once it has succeeded, the host gets no members until you [`undrain`](Self::undrain) it.
     pub async fn drain(&self, host: NodeId) -> Result<(), GroupError> {
         self.refresh_metadata().await?;
         self.check_hosts(&[host].into()).await?;
@@ -75,13 +75,43 @@ impl Host {
                 .collect()
         });
         if remaining.is_empty() {
-            return Ok(());
+            return self.close_drained(host).await;
         }
         Err(GroupError::Incomplete(format!(
             "host {} still has members:\n{}",
             host.0,
             summarise(&remaining)
         )))
+    }
+
+    /// An empty host would be the first choice for all new members.
+    async fn close_drained(&self, host: NodeId) -> Result<(), GroupError> {
+        if self.is_retired(host) {
+            return Ok(());
+        }
+        let applied =
+            self.metadata.propose(Command::Retire(host).encode(), self.deadline()).await?;
+        if Reply::decode(&applied.reply) == Reply::Exists {
+            let why = format!("host {} has got a new member meanwhile: repeat the drain", host.0);
+            return Err(GroupError::Incomplete(why));
+        }
+        self.wait_for_propagation(applied.position.index).await
+    }
+
+    /// Lets a host get members again after a [`drain`](Self::drain). Do not call it while the host is being removed.
+    pub async fn undrain(&self, host: NodeId) -> Result<(), GroupError> {
+        self.refresh_metadata().await?;
+        self.check_hosts(&[host].into()).await?;
+        while self.is_retired(host) {
+            let applied =
+                self.metadata.propose(Command::Keep(host).encode(), self.deadline()).await?;
+            self.wait_for_propagation(applied.position.index).await?;
+        }
+        Ok(())
+    }
+
+    fn is_retired(&self, host: NodeId) -> bool {
+        self.read_metadata(|metadata| metadata.retired_among(&[host].into())).is_some()
     }
 
     /// The moves that [`rebalance`](Self::rebalance) would make now.

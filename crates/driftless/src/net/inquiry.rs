@@ -1,8 +1,8 @@
 //! Inquiries: questions on the peer port that the library answers, and not the node.
 //!
-//! A process without data asks them to choose how it starts, and `driftless app status --check` to judge the other
-//! members. A connection carries one question and its answer. Each is [`MAGIC`], a length in four little-endian bytes,
-//! and a value in the encoding of typed commands. The server closes such a connection.
+//! A process without data asks them to choose how it starts, `driftless app status --check` to judge the other
+//! members, and a recovery to see whether they serve. A connection carries one question and its answer. Each is [`MAGIC`], a length in four little-endian bytes,
+//! and a value in the encoding of typed commands.
 
 use crate::net::address::{self, Address};
 use crate::net::resolve::{connect, first_success};
@@ -21,6 +21,8 @@ use tokio::time::timeout;
 pub(crate) const MAGIC: [u8; 4] = *b"ASK?";
 /// The time for a whole inquiry.
 pub(crate) const INQUIRY_TIMEOUT: Duration = Duration::from_secs(5);
+/// The reason for a missing answer after that time.
+pub(crate) const SILENT: &str = "it is silent";
 const BYTES_MAX: u32 = 1 << 20;
 
 /// Computes the answer to a question.
@@ -116,7 +118,7 @@ pub(crate) async fn inquire(
         }
         Ok(Err(Some(error))) => Err(error.to_string()),
         Ok(Err(None)) => Err("it has no address".into()),
-        Err(_) => Err("it is silent".into()),
+        Err(_) => Err(SILENT.into()),
     }
 }
 

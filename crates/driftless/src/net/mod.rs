@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub(crate) mod failure_log;
+pub(crate) mod former_members;
 pub(crate) mod inquiry;
 pub(crate) mod listen;
 pub(crate) mod lookup;

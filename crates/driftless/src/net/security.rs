@@ -2,6 +2,7 @@
 //! implements.
 
 use crate::net::address::Address;
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -21,6 +22,12 @@ pub(crate) trait Security: Send + Sync {
 
     /// Whether a peer must present a certificate of a trusted authority.
     fn requires_certificates(&self) -> bool;
+
+    /// The public keys of those authorities. There are none if a peer needs no certificate.
+    fn client_authorities(&self) -> BTreeSet<Vec<u8>>;
+
+    /// Whether that certificate must also have one of a list of names.
+    fn limits_names(&self) -> bool;
 
     /// When the first of its own certificates expires, in seconds since 1970.
     fn expires_at(&self) -> Option<i64>;

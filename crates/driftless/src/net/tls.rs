@@ -3,6 +3,7 @@
 use crate::net::security::{Handshake, SecureStream, Security};
 use driftless_tls::FileRole;
 use driftless_tls::{Stream, Tls, TlsFailure, TlsStream};
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use tokio::net::TcpStream;
@@ -33,6 +34,14 @@ impl Security for Tls {
 
     fn requires_certificates(&self) -> bool {
         self.requires_client_certificate()
+    }
+
+    fn client_authorities(&self) -> BTreeSet<Vec<u8>> {
+        driftless_tls::client_authorities(self)
+    }
+
+    fn limits_names(&self) -> bool {
+        driftless_tls::limits_names(self)
     }
 
     fn reload_changed_files(&self) -> io::Result<()> {

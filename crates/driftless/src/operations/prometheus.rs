@@ -79,7 +79,8 @@ fn write_followers(text: &mut MetricsText, followers: &[Follower]) {
 pub(crate) fn verdict(comparison: &Comparison, member: NodeId) -> &'static str {
     match comparison {
         Comparison { differing, .. } if differing.contains(&member) => "diverged",
-        Comparison { replay_mismatch: Some(_), .. } => "diverged",
+        Comparison { replay_mismatch: Some(_), .. }
+        | Comparison { has_other_history: true, .. } => "diverged",
         Comparison { is_undecided: true, .. } => "undecided",
         Comparison { is_confirmed: true, absent, .. } if !absent.contains(&member) => "confirmed",
         _ => "unconfirmed",

@@ -8,6 +8,7 @@ use crate::handle::Handle;
 use crate::inbox::ApplicationMessage;
 use crate::operations::choice::despite_difference;
 use crate::storage::export_file::{self, Export};
+use crate::storage::whole_file::kept_notice;
 use driftless_node::RequestError;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Index, Position};
@@ -62,8 +63,8 @@ impl<M: StateMachine> Handle<M> {
     /// [start](crate::Builder::start_from). It contains all writes that any member has acknowledged
     /// before this call. Returns its last entry once the file is durable.
     ///
-    /// The file appears atomically, and replaces an existing one. Only its owner can read it. The
-    /// member takes a [`snapshot`](Self::snapshot), and copies it on another thread. The
+    /// The file appears atomically, and only its owner can read it. It replaces an older export of this cluster. Any other
+    /// file in its place is kept as `FILE.kept-N`. The member takes a [`snapshot`](Self::snapshot), and copies it on another thread. The
     /// [timeout](Self::with_timeout) limits only the wait for the cluster. If the future is dropped,
     /// the file may still appear.
     pub async fn export(&self, file: impl AsRef<Path>) -> Result<Position, SnapshotError> {
@@ -72,12 +73,26 @@ impl<M: StateMachine> Handle<M> {
         let opened = self.open_new_snapshot().await?;
         let (reply, written) = oneshot::channel();
         let path = file.clone();
-        let copy = move || drop(reply.send(opened.and_then(|it| export_file::write(&path, it))));
+        let write = move |export: Export| {
+            let last = export.last;
+            if let Some(kept) = export_file::write(&path, export)? {
+                log::warn!("{}", kept_notice(&kept));
+            }
+            Ok(last)
+        };
+        let copy = move || drop(reply.send(opened.and_then(write)));
         let result = match std::thread::Builder::new().name("export".into()).spawn(copy) {
             Ok(_) => written.await.unwrap_or_else(|_| Err(io::Error::other("its thread panicked"))),
             Err(error) => Err(error),
         };
         result.map_err(|error| SnapshotError::Export { file, error })
+    }
+
+    /// The number that tells the history of this cluster from others with the same name, once it is known.
+    #[doc(hidden)]
+    pub fn bootstrap_id(&self) -> Option<u64> {
+        let bootstrap = self.shared.views.lineage.borrow().bootstrap;
+        bootstrap.is_complete().then_some(bootstrap.0)
     }
 
     /// Asks for a further checkpoint file, so that the state machine can free the data of the newest one.

@@ -3,15 +3,17 @@
 //! | offset | size | content |
 //! |---|---|---|
 //! | 0 | 16 | `driftless export` |
-//! | 16 | 4 | format, 1 |
+//! | 16 | 4 | format, 1 or 2 |
 //! | 20 | 8 + 8 | term and index of the last entry |
 //! | 36 | 2 + 4 | agreed versions of the protocol and of the state machine |
 //! | 42 | 8 | length of the state |
 //! | 50 | 4 | CRC32C of the bytes above |
 //! | 54 | | the state: the snapshot of the state machine |
 //! | | 4 | CRC32C of the state |
+//! | | 8 | only in format 2: the bootstrap ID of the cluster |
 //!
-//! If the state is an SQLite database, the file begins with it and its checksum, and the header comes last. SQLite
+//! Format 2 is written once the members have agreed on protocol 5, so that a rollback can read all exports before that.
+//! If the state is an SQLite database, the file begins with it, and the header comes last. SQLite
 //! ignores bytes after its last page, so it opens such a file.
 //!
 //! Members, their addresses and their own sessions belong to the old cluster, and are not exported.
@@ -20,16 +22,18 @@ use super::whole_file;
 use crate::system::FileExt;
 use bytes::{Buf, BufMut};
 use crc32c::{Crc32cReader, crc32c};
-use driftless_node::codec::{Version, Versions};
+use driftless_node::codec::{BootstrapId, Version, Versions};
 use driftless_node::machine::Snapshot;
 use driftless_node::raft::Position;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tokio::sync::oneshot;
 
 const MAGIC: &[u8; 16] = b"driftless export";
-const FORMAT: u32 = 1;
+const FORMAT: u32 = 2;
+const FORMAT_WITHOUT_ID: u32 = 1;
+const ID_BYTES: usize = 8;
 const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
 /// The length of an SQLite database is a multiple of this, and that of its export is not.
 const SQLITE_PAGE_BYTES_MIN: u64 = 512;
@@ -78,6 +82,7 @@ pub enum ExportFileError {
 pub(crate) struct Export {
     pub(crate) last: Position,
     pub(crate) agreed: Versions,
+    pub(crate) bootstrap: BootstrapId,
     pub(crate) state: Box<dyn Read + Send>,
 }
 
@@ -93,26 +98,53 @@ impl Snapshot for Exported {
 /// Receives an open snapshot, which stays readable when a newer snapshot replaces it.
 pub(crate) type OpenReply = oneshot::Sender<io::Result<Export>>;
 
-/// Writes the file under another name, and renames it when it is durable. Returns its last entry.
-pub(crate) fn write(path: &Path, export: Export) -> io::Result<Position> {
-    let last = export.last;
-    whole_file::write(path, |file| write_to(file, export))?;
-    Ok(last)
+/// Writes the file under another name, and renames it when it is durable. Returns the new name of a file that was in the way.
+pub(crate) fn write(path: &Path, export: Export) -> io::Result<Option<PathBuf>> {
+    let Export { last, agreed, bootstrap, state } = export;
+    write_stream(path, (last, agreed), state, |_| bootstrap)
 }
 
-fn write_to(mut file: &File, Export { last, agreed, mut state }: Export) -> io::Result<()> {
+/// Like [`write`], for a `state` after whose end the `bootstrap` ID can be read.
+pub(crate) fn write_stream<R: Read>(
+    path: &Path,
+    head: (Position, Versions),
+    state: R,
+    bootstrap: impl FnOnce(R) -> BootstrapId,
+) -> io::Result<Option<PathBuf>> {
+    whole_file::write_backup(path, |file| write_to(file, head, state, bootstrap), supersedes)
+}
+
+/// Whether `old` is an export of the same history as `new`, and has no later entry.
+fn supersedes(new: &Path, old: &Path) -> bool {
+    let header = |path| Header::read(&File::open(path).ok()?).ok();
+    header(new).zip(header(old)).is_some_and(|(new, old)| {
+        new.bootstrap.is_complete() && new.bootstrap == old.bootstrap && new.last >= old.last
+    })
+}
+
+fn write_to<R: Read>(
+    mut file: &File,
+    (last, agreed): (Position, Versions),
+    mut state: R,
+    bootstrap: impl FnOnce(R) -> BootstrapId,
+) -> io::Result<()> {
     let mut start = Vec::new();
     state.by_ref().take(SQLITE_MAGIC.len() as u64).read_to_end(&mut start)?;
     let is_database = start == SQLITE_MAGIC;
     if !is_database {
         file.write_all(&[0; HEADER_BYTES])?;
     }
-    let mut state = Crc32cReader::new(Read::chain(start.as_slice(), state));
-    let length = whole_file::copy(&mut state, file)?;
-    file.write_all(&state.crc32c().to_le_bytes())?;
+    let mut content = Crc32cReader::new(Read::chain(start.as_slice(), &mut state));
+    let length = whole_file::copy(&mut content, file)?;
+    file.write_all(&content.crc32c().to_le_bytes())?;
+
+    let has_id = agreed.protocol >= Version::RELEASE_0_3;
+    if has_id {
+        file.write_all(&bootstrap(state).0.to_le_bytes())?;
+    }
 
     let mut header = MAGIC.to_vec();
-    header.put_u32_le(FORMAT);
+    header.put_u32_le(if has_id { FORMAT } else { FORMAT_WITHOUT_ID });
     header.put_u64_le(last.term.0);
     header.put_u64_le(last.index.0);
     header.put_u16_le(agreed.protocol.0);
@@ -122,8 +154,9 @@ fn write_to(mut file: &File, Export { last, agreed, mut state }: Export) -> io::
     if is_database { file.write_all(&header) } else { file.write_all_at(&header, 0) }
 }
 
-fn begins_as_database(file: &File) -> io::Result<bool> {
+fn begins_as_database(mut file: &File) -> io::Result<bool> {
     let mut start = Vec::new();
+    file.rewind()?;
     file.take(SQLITE_MAGIC.len() as u64).read_to_end(&mut start)?;
     Ok(start == SQLITE_MAGIC)
 }
@@ -141,7 +174,7 @@ pub(crate) fn read_database(path: &Path, agreed: Versions) -> io::Result<(Export
     (&file).rewind()?;
     let state = Box::new(Unchanged { content: Crc32cReader::new(file.take(length)), checksum });
     let identity = u64::from(agreed.machine) << 32 | u64::from(checksum);
-    Ok((Export { last: Position::ZERO, agreed, state }, identity))
+    Ok((Export { last: Position::ZERO, agreed, bootstrap: BootstrapId::UNKNOWN, state }, identity))
 }
 
 /// A file that another program may be writing. The last read fails unless it still has its checksum.
@@ -153,9 +186,9 @@ struct Unchanged<R: Read> {
 impl<R: Read> Read for Unchanged<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self.content.read(buffer)? {
-            0 if !buffer.is_empty() && self.content.crc32c() != self.checksum => Err(
-                io::Error::other("the database is being changed: stop the program that uses it"),
-            ),
+            0 if !buffer.is_empty() && self.content.crc32c() != self.checksum => {
+                Err(io::Error::other("the file is being changed: stop the program that writes it"))
+            }
             bytes => Ok(bytes),
         }
     }
@@ -169,57 +202,94 @@ fn length_and_checksum(content: impl Read) -> io::Result<(u64, u32)> {
 /// Verifies the whole file. Returns its content, and a checksum that identifies it.
 pub(crate) fn read(path: &Path) -> Result<(Export, u64), ExportFileError> {
     let mut file = File::open(path)?;
-    let bytes = file.metadata()?.len();
-    let is_database = begins_as_database(&file)? && !is_plain_database(path)?;
-    let (header_at, state_at) = if is_database {
-        (bytes.saturating_sub(HEADER_BYTES as u64), 0)
-    } else {
-        (0, HEADER_BYTES as u64)
-    };
-
-    let mut header = Vec::new();
-    file.seek(SeekFrom::Start(header_at))?;
-    (&file).take(HEADER_BYTES as u64).read_to_end(&mut header)?;
-    if !header.iter().zip(MAGIC).all(|(found, expected)| found == expected) {
-        let truncated = is_database.then_some(ExportFileError::Truncated { bytes });
-        return Err(truncated.unwrap_or(ExportFileError::NotAnExport));
-    }
-    if header.len() < HEADER_BYTES {
-        return Err(ExportFileError::Truncated { bytes });
-    }
-    let mut fields = &header[MAGIC.len()..];
-    let format = fields.get_u32_le();
-    if format > FORMAT {
-        return Err(ExportFileError::NewerFormat(format));
-    }
-    let last = Position::new(fields.get_u64_le(), fields.get_u64_le());
-    let agreed = Versions { protocol: Version(fields.get_u16_le()), machine: fields.get_u32_le() };
-    let (length, header_checksum) = (fields.get_u64_le(), fields.get_u32_le());
-    if header_checksum != crc32c(&header[..HEADER_BYTES - CHECKSUM_BYTES]) {
-        return Err(ExportFileError::Damaged("the checksum of its header does not match"));
-    }
-    let expected = length.saturating_add((HEADER_BYTES + CHECKSUM_BYTES) as u64);
-    if bytes < expected {
-        return Err(ExportFileError::Truncated { bytes });
-    }
-    if bytes > expected {
-        return Err(ExportFileError::Damaged("other bytes follow its end"));
-    }
-    file.seek(SeekFrom::Start(state_at))?;
-    let (_, state_checksum) = length_and_checksum((&file).take(length))?;
-    let mut stored = [0; CHECKSUM_BYTES];
-    file.read_exact(&mut stored)?;
-    if stored != state_checksum.to_le_bytes() {
+    let header = Header::read(&file)?;
+    file.seek(SeekFrom::Start(header.state_at))?;
+    let (_, checksum) = length_and_checksum((&file).take(header.length))?;
+    if checksum != header.state_checksum {
         return Err(ExportFileError::Damaged("the checksum of its state does not match"));
     }
-    file.seek(SeekFrom::Start(state_at))?;
-    let checksum = u64::from(header_checksum) << 32 | u64::from(state_checksum);
-    Ok((Export { last, agreed, state: Box::new(file.take(length)) }, checksum))
+
+    file.seek(SeekFrom::Start(header.state_at))?;
+    let state =
+        Box::new(Unchanged { content: Crc32cReader::new(file.take(header.length)), checksum });
+    let Header { last, agreed, bootstrap, .. } = header;
+    let identity = u64::from(header.checksum) << 32 | u64::from(checksum);
+    Ok((Export { last, agreed, bootstrap, state }, identity))
+}
+
+/// All of a file but its state.
+struct Header {
+    last: Position,
+    agreed: Versions,
+    bootstrap: BootstrapId,
+    checksum: u32,
+    state_at: u64,
+    length: u64,
+    state_checksum: u32,
+}
+
+impl Header {
+    fn read(mut file: &File) -> Result<Self, ExportFileError> {
+        let bytes = file.metadata()?.len();
+        let is_database = begins_as_database(file)? && !bytes.is_multiple_of(SQLITE_PAGE_BYTES_MIN);
+        let (header_at, state_at) = if is_database {
+            (bytes.saturating_sub(HEADER_BYTES as u64), 0)
+        } else {
+            (0, HEADER_BYTES as u64)
+        };
+
+        let mut header = Vec::new();
+        file.seek(SeekFrom::Start(header_at))?;
+        file.take(HEADER_BYTES as u64).read_to_end(&mut header)?;
+        if !header.iter().zip(MAGIC).all(|(found, expected)| found == expected) {
+            let truncated = is_database.then_some(ExportFileError::Truncated { bytes });
+            return Err(truncated.unwrap_or(ExportFileError::NotAnExport));
+        }
+        if header.len() < HEADER_BYTES {
+            return Err(ExportFileError::Truncated { bytes });
+        }
+        let mut fields = &header[MAGIC.len()..];
+        let format = fields.get_u32_le();
+        if format > FORMAT {
+            return Err(ExportFileError::NewerFormat(format));
+        }
+        let last = Position::new(fields.get_u64_le(), fields.get_u64_le());
+        let agreed =
+            Versions { protocol: Version(fields.get_u16_le()), machine: fields.get_u32_le() };
+        let (length, header_checksum) = (fields.get_u64_le(), fields.get_u32_le());
+        if header_checksum != crc32c(&header[..HEADER_BYTES - CHECKSUM_BYTES]) {
+            return Err(ExportFileError::Damaged("the checksum of its header does not match"));
+        }
+        let id_bytes = if format == FORMAT { ID_BYTES } else { 0 };
+        let expected = length.saturating_add((HEADER_BYTES + CHECKSUM_BYTES + id_bytes) as u64);
+        if bytes < expected {
+            return Err(ExportFileError::Truncated { bytes });
+        }
+        if bytes > expected {
+            return Err(ExportFileError::Damaged("other bytes follow its end"));
+        }
+
+        let mut trailer = [0; CHECKSUM_BYTES + ID_BYTES];
+        file.seek(SeekFrom::Start(state_at + length))?;
+        file.read_exact(&mut trailer[..CHECKSUM_BYTES + id_bytes])?;
+        let mut fields = &trailer[..];
+        let (state_checksum, bootstrap) = (fields.get_u32_le(), BootstrapId(fields.get_u64_le()));
+        Ok(Self {
+            last,
+            agreed,
+            bootstrap,
+            checksum: header_checksum,
+            state_at,
+            length,
+            state_checksum,
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use driftless_node::raft::{Membership, NodeId};
     use std::fs;
     use whole_file::SYNC_EVERY_BYTES;
 
@@ -229,7 +299,11 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("export");
         let (last, agreed) = (Position::new(2, 7), Versions { protocol: Version(3), machine: 5 });
-        write(&path, Export { last, agreed, state: Box::new(&b"123456789"[..]) }).unwrap();
+        write(
+            &path,
+            Export { last, agreed, bootstrap: BootstrapId(9), state: Box::new(&b"123456789"[..]) },
+        )
+        .unwrap();
         let mut expected = b"driftless export\x01\0\0\0\x02\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0\
             \x03\0\x05\0\0\0\x09\0\0\0\0\0\0\0"
             .to_vec();
@@ -245,9 +319,41 @@ mod tests {
         for length in [0, SYNC_EVERY_BYTES, SYNC_EVERY_BYTES + 1] {
             let state = Box::new(io::repeat(7).take(length));
             let (last, agreed) = (Position::new(1, 1), Versions::default());
-            write(&path, Export { last, agreed, state }).unwrap();
+            write(&path, Export { last, agreed, bootstrap: BootstrapId(9), state }).unwrap();
             let (mut export, _) = read(&path).unwrap();
             assert_eq!(io::copy(&mut export.state, &mut io::sink()).unwrap(), length);
         }
+    }
+
+    #[test]
+    fn only_an_empty_file_or_an_older_export_of_the_same_history_is_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("nightly");
+        let database = [&SQLITE_MAGIC[..], &[0; 496]].concat();
+        let export = |random, index| {
+            let bootstrap = BootstrapId::by(&Membership::of([NodeId(1)])).completed(random);
+            let agreed = Versions { protocol: Version::NEWEST, machine: 0 };
+            let state = Box::new(io::Cursor::new(database[(index % 2) as usize..].to_vec()));
+            let before = fs::read(&path).unwrap();
+            let kept =
+                write(&path, Export { last: Position::new(1, index), agreed, bootstrap, state });
+            assert_eq!(read(&path).unwrap().0.bootstrap, bootstrap);
+            kept.unwrap().inspect(|kept| assert_eq!(fs::read(kept).unwrap(), before)).is_some()
+        };
+
+        fs::write(&path, "").unwrap();
+        for (history, index, keeps) in [
+            (5, 10, false),
+            (5, 10, false),
+            (5, 11, false),
+            (5, 4, true),
+            (7, 20, true),
+            (7, 21, false),
+        ] {
+            assert_eq!(export(history, index), keeps, "{history}, {index}");
+        }
+        fs::write(&path, "my notes").unwrap();
+        assert!(export(7, 22));
+        assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 4);
     }
 }

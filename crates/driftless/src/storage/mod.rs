@@ -1,5 +1,6 @@
 //! The data directory of a member, and the jobs on it.
 
+pub(crate) mod backup_file;
 pub(crate) mod disk;
 pub(crate) mod export_file;
 pub(crate) mod log_thread;
@@ -21,6 +22,7 @@ use crate::storage::export_file::Export;
 use crate::storage::log_thread::LogWork;
 use crate::storage::metered::Metered;
 use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWork};
+use driftless_node::bootstrap_in;
 use driftless_node::log::{Disk, SnapshotStore};
 use driftless_node::log::{Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::machine::StateMachine;
@@ -271,7 +273,8 @@ pub(crate) fn open_newest<D: Disk<File: Send + 'static> + Clone>(
 ) -> io::Result<Export> {
     let (sidecar, reader) = port.open_newest().map_err(io::Error::other)?;
     let agreed = versions_in(&sidecar).ok_or_else(|| io::Error::other("the sidecar is invalid"))?;
-    Ok(Export { last: reader.meta().last, agreed, state: Box::new(reader) })
+    let bootstrap = bootstrap_in(&sidecar);
+    Ok(Export { last: reader.meta().last, agreed, bootstrap, state: Box::new(reader) })
 }
 
 fn files<D: Disk + Clone>(port: &mut SnapshotPort<D>, job: SnapshotJob) -> Option<SnapshotDone> {

@@ -68,6 +68,15 @@ impl<A: Backend> PortServer<Typed<A>> for TypedServer {
     }
 }
 
+/// Whether the peer port would accept the certificates with which clients use `port`.
+fn admits_clients_as_members(port: &ClientPort, peers: &dyn Security) -> bool {
+    let Some(clients) = &port.security else {
+        let is_encrypted = address::parse(&port.address).any(|it| it.uses_tls(true));
+        return is_encrypted && peers.requires_certificates();
+    };
+    !peers.limits_names() && !peers.client_authorities().is_disjoint(&clients.client_authorities())
+}
+
 impl BoundPort {
     /// Checks the options, and listens.
     pub(crate) fn bind(
@@ -90,6 +99,14 @@ impl BoundPort {
         {
             let error = io::Error::other("advertise one address, as host:port or as a URL");
             return Err(StartError::ListenForClients { address, error });
+        }
+        if peer_security.as_deref().is_some_and(|peers| admits_clients_as_members(&options, peers))
+        {
+            let error = io::Error::other(
+                "the certificate of a client would also admit it as a member: give `ClientPort::tls` certificates of \
+                 another CA, or limit the `allowed_names` of `Builder::tls` to those of the members",
+            );
+            return Err(StartError::ListenForClients { address: options.address, error });
         }
         options.security = options.security.or(peer_security);
         // The log must still be able to open files.

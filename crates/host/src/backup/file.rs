@@ -6,8 +6,8 @@ use crate::summary::name_groups;
 use crate::wire::{put_ids, read_ids};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_node::PortableEntry;
-use driftless_node::codec::EntryKind;
 use driftless_node::codec::wire::{DecodeError, Reader, put_bytes, put_position};
+use driftless_node::codec::{BootstrapId, EntryKind};
 use driftless_node::raft::{GroupId, NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom};
@@ -125,6 +125,28 @@ impl BackupFile {
                 }
             }
         }
+    }
+
+    /// The ID for a backup of the hosts with this `bootstrap` ID. Its upper half names their history.
+    pub fn new_id(bootstrap: BootstrapId, random: u64) -> u64 {
+        if !bootstrap.is_complete() {
+            return random;
+        }
+        (bootstrap.0 ^ bootstrap.0 >> 32) << 32 | random >> 32
+    }
+
+    /// The ID of this backup.
+    pub fn id(&self) -> u64 {
+        self.id
+    }
+
+    /// Whether this backup, which was just written, has the history of `old`, and data for all groups that still exist.
+    pub fn supersedes(&self, old: &Self) -> bool {
+        let has_data =
+            |file: &Self, group| file.groups.get(group).is_some_and(|it| !it.head.is_lost);
+        let is_covered =
+            |group| !has_data(old, group) || has_data(self, group) || self.deleted.contains(group);
+        self.id >> 32 == old.id >> 32 && old.groups.keys().all(is_covered)
     }
 
     /// A text with which an operator can compare the files on several machines.

@@ -82,9 +82,10 @@ impl Survey {
             health.is_needed_by_metadata = true;
         }
         for host in self.hosts.keys().filter(|host| self.metadata.is_retired(**host)) {
-            health
-                .host_problems
-                .push(format!("the removal of host {} is incomplete: repeat it", host.0));
+            health.host_problems.push(format!(
+                "the removal of host {} is incomplete: remove it, or `undrain` it",
+                host.0
+            ));
         }
         for (host, facts) in &self.hosts {
             let problems = facts.iter().flat_map(|facts| &facts.problems);

@@ -36,16 +36,15 @@ impl AutoCompaction {
         Ok(match (by_revision, number) {
             (_, Some(0)) => Self::Off,
             (true, Some(revisions)) => Self::Revision(revisions),
-            // etcd keeps one revision for each nanosecond.
-            (true, None) => match duration().map(|it| it.as_nanos().try_into().unwrap_or(i64::MAX))
-            {
-                Some(0) => Self::Off,
-                Some(revisions) => {
+            // etcd keeps one revision for each nanosecond, and so compacts nothing.
+            (true, None) => match duration() {
+                Some(Duration::ZERO) => Self::Off,
+                Some(period) => {
                     warnings.push(format!(
-                        "--auto-compaction-retention {retention} keeps {revisions} revisions, as in \
-                         etcd: to keep a period, use --auto-compaction-mode periodic"
+                        "--auto-compaction-retention {retention} is a duration, so it keeps that period: use \
+                         --auto-compaction-mode periodic, or give a number of revisions"
                     ));
-                    Self::Revision(revisions)
+                    Self::Periodic(period)
                 }
                 None => return bad("a number of revisions, such as 1000"),
             },
@@ -86,7 +85,7 @@ mod tests {
             ("revision", "", Ok(AutoCompaction::Off)),
             ("revision", "0", Ok(AutoCompaction::Off)),
             ("revision", "1000", Ok(AutoCompaction::Revision(1000))),
-            ("revision", "5m", Ok(AutoCompaction::Revision(300_000_000_000))),
+            ("revision", "5m", minutes(5)),
         ] {
             assert_eq!(parse(mode, retention), expected, "{mode} {retention}");
         }

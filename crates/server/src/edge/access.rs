@@ -3,6 +3,7 @@
 use super::page::{AllowedOrigin, Page};
 use crate::config::AllowList;
 use std::borrow::Cow;
+use std::net::IpAddr;
 
 /// The rules for requests that are not gRPC.
 #[derive(Clone, Debug)]
@@ -16,6 +17,8 @@ pub struct HttpAccess {
     /// machine of a user from web pages whose host name changes to an address of this machine
     /// (CVE-2018-5702).
     pub hosts: AllowList,
+    /// The host names in the URLs of this member.
+    own_names: Vec<String>,
 }
 
 /// The header fields that tell for which web page a browser sends a request.
@@ -25,6 +28,8 @@ pub(super) struct Sender {
     pub(super) origin: Option<Box<str>>,
     /// Whether a field proves that the page has the origin of the request, whatever a proxy has made of the host name.
     is_same_origin: bool,
+    /// Whether there is a field that browsers always send, but some other clients too.
+    may_be_browser: bool,
 }
 
 impl Sender {
@@ -35,6 +40,11 @@ impl Sender {
             b"sec-fetch-site" => self.is_same_origin |= value == b"same-origin",
             // Another page could send this field of the dashboard only after a preflight, which is refused.
             b"x-driftless-dashboard" => self.is_same_origin = true,
+            b"accept-language" => self.may_be_browser = true,
+            b"user-agent" => {
+                self.may_be_browser |= value.starts_with(b"Mozilla/");
+                return false;
+            }
             _ => return false,
         }
         true
@@ -50,7 +60,52 @@ impl Default for HttpAccess {
 impl HttpAccess {
     /// Rules with these lists.
     pub fn new(gateway: bool, origins: AllowList, hosts: AllowList) -> Self {
-        Self { gateway, origins, hosts }
+        Self { gateway, origins, hosts, own_names: Vec::new() }
+    }
+
+    /// Trusts the web pages under these host names too.
+    #[must_use]
+    pub fn with_own_names(self, own_names: Vec<String>) -> Self {
+        Self { own_names, ..self }
+    }
+
+    /// Whether a web page may have sent a request without TLS, after it has pointed its own name `host` to this member.
+    pub(super) fn may_be_rebound(&self, sender: &Sender, host: &str) -> bool {
+        let may_be_page = sender.may_be_browser || sender.is_same_origin || sender.origin.is_some();
+        may_be_page && !self.trusts_name(host_name(host))
+    }
+
+    /// The response to such a request, if a web page has certainly sent it. The request of a page lacks an origin only if
+    /// it reads, and the caller must then leave out all keys.
+    pub(super) fn refused_name(&self, sender: &Sender, host: &str) -> Option<Page> {
+        let is_page = sender.is_same_origin || sender.origin.is_some();
+        let is_listed = sender.origin.as_deref().is_some_and(|origin| self.origins.allows(origin));
+        (is_page && !is_listed && self.may_be_rebound(sender, host)).then(|| {
+            let text = format!(
+                "This member does not serve web pages under the name {host:?}. If it is yours, add the origin of \
+                 the page to --cors.\n"
+            );
+            refusal(403, text)
+        })
+    }
+
+    /// Whether no stranger can have the DNS record of `name`, or the options name it.
+    fn trusts_name(&self, name: &str) -> bool {
+        let name = name.to_ascii_lowercase();
+        let is_name = |other: &str| other.eq_ignore_ascii_case(&name);
+        let is_local = !name.contains('.') || name.ends_with(".localhost");
+        let is_origin = match &self.origins {
+            AllowList::All => true,
+            AllowList::Only(origins) => {
+                let hosts = origins.iter().filter_map(|origin| origin.split_once("://"));
+                hosts.map(|(_, host)| host_name(host)).any(is_name)
+            }
+        };
+        is_local
+            || is_origin
+            || name.parse::<IpAddr>().is_ok()
+            || self.own_names.iter().any(|own| is_name(own))
+            || self.hosts != AllowList::All && self.hosts.allows(&name)
     }
 
     /// The value of `access-control-allow-origin` for a request with this `origin`.
@@ -150,6 +205,39 @@ mod tests {
         assert!(!is_refused(&[]) && !is_refused(&[("origin", "http://LocalHost:2379")]));
         for proof in [("sec-fetch-site", "same-origin"), ("x-driftless-dashboard", "1")] {
             assert!(!is_refused(&[("origin", "https://proxy.example"), proof]));
+        }
+    }
+
+    #[test]
+    fn only_a_page_under_an_unknown_name_is_refused() {
+        let access =
+            HttpAccess::new(true, AllowList::parse("https://proxy.example"), AllowList::All)
+                .with_own_names(vec!["member.example".into()]);
+        let sender = |name: &str, value: &str| {
+            let mut sender = Sender::default();
+            sender.heed(name.as_bytes(), value.as_bytes());
+            sender
+        };
+        for (host, is_trusted) in [
+            ("page.example:2379", false),
+            ("member.example.page.example", false),
+            ("127.0.0.1.page.example", false),
+            ("Member.example:2379", true),
+            ("proxy.example", true),
+            ("localhost:2379", true),
+            ("etcd:2379", true),
+            ("10.0.0.1:2379", true),
+            ("[::1]:2379", true),
+        ] {
+            for page in
+                [sender("origin", &format!("http://{host}")), sender("x-driftless-dashboard", "1")]
+            {
+                assert_eq!(access.refused_name(&page, host).is_none(), is_trusted, "{host}");
+            }
+            let reader = sender("user-agent", "Mozilla/5.0");
+            assert!(access.refused_name(&reader, host).is_none(), "{host}");
+            assert_eq!(access.may_be_rebound(&reader, host), !is_trusted, "{host}");
+            assert!(!access.may_be_rebound(&sender("user-agent", "curl/8"), host), "{host}");
         }
     }
 

@@ -66,9 +66,15 @@ pub(super) async fn respond<B: Backend>(
             metadata.heed(name.as_str().as_bytes(), value.as_bytes());
         }
     }
+    // With TLS, a browser accepts only the names in the certificate.
+    let unverified_host = (!is_encrypted).then_some(host.unwrap_or_default());
+    let may_be_rebound = unverified_host.is_some_and(|it| limits.http.may_be_rebound(&sender, it));
     let (target, origin) = if limits.operator_only {
         (Target::Operator, None)
-    } else if !is_encrypted && let Some(page) = limits.http.refused_host(host.unwrap_or_default()) {
+    } else if let Some(host) = unverified_host
+        && let Some(page) =
+            limits.http.refused_host(host).or_else(|| limits.http.refused_name(&sender, host))
+    {
         (Target::Known(page), None)
     } else if let Some(page) = limits.http.refused_origin(&sender, host) {
         (Target::Known(page), None)
@@ -79,7 +85,9 @@ pub(super) async fn respond<B: Backend>(
     let page = match target {
         Target::Operator => {
             let is_read = matches!(method, HttpMethod::Get | HttpMethod::Head);
-            let sees_load = !limits.operator_only && services.may_see_load(metadata.token.as_ref());
+            let sees_load = !limits.operator_only
+                && !may_be_rebound
+                && services.may_see_load(metadata.token.as_ref());
             operator::page(&services, is_read, path, sees_load).await
         }
         Target::Known(page) => page,

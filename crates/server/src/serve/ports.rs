@@ -5,6 +5,7 @@ use super::client_threads::ClientThreads;
 use super::listen::{connections_possible, listen};
 use super::tls::MemberTls;
 use crate::backend::Backend;
+use crate::config::Endpoint;
 use crate::config::MemberConfig;
 use crate::edge::{ClientPort, ConnectionLimits, HttpAccess, serve_connections_on};
 use crate::error::ServeError;
@@ -104,11 +105,21 @@ fn connection_limits(config: &MemberConfig) -> ConnectionLimits {
         write_timeout: Duration::MAX,
         ping_interval: if pings { config.keepalive_interval } else { Duration::ZERO },
         ping_timeout: config.keepalive_timeout,
-        http: Arc::new(HttpAccess::new(
-            config.enable_grpc_gateway,
-            config.cors.clone(),
-            config.host_whitelist.clone(),
-        )),
+        http: Arc::new(
+            HttpAccess::new(
+                config.enable_grpc_gateway,
+                config.cors.clone(),
+                config.host_whitelist.clone(),
+            )
+            .with_own_names(own_names(config)),
+        ),
         ..ConnectionLimits::default()
     }
+}
+
+/// The host names in the client URLs of this member.
+fn own_names(config: &MemberConfig) -> Vec<String> {
+    let urls = config.listen_client_urls.iter().chain(&config.advertise_client_urls);
+    urls.filter_map(|url| if let Endpoint::Tcp(url) = url { Some(url.host.clone()) } else { None })
+        .collect()
 }

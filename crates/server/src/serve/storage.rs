@@ -3,7 +3,9 @@
 
 use crate::config::{ConfigError, MemberConfig};
 use crate::error::ServeError;
-use driftless::{NoSurvivor, RecoverError, Recovered, StartError};
+use crate::origin::advertised_peer_urls;
+use driftless::internal::check_cluster_is_lost;
+use driftless::{NoSurvivor, RecoverError, Recovered, StartError, Tls};
 use driftless_data_dir::data_dir::{DataDir, LastStart, Refusal};
 use std::io;
 
@@ -53,6 +55,7 @@ pub(super) fn mark_as_used(data_dir: &DataDir) {
 pub(super) fn force_new_cluster(
     config: &MemberConfig,
     data_dir: &DataDir,
+    tls: &Tls,
 ) -> Result<(), ServeError> {
     if data_dir.last_start() == LastStart::Forced {
         log::warn!(
@@ -61,6 +64,15 @@ pub(super) fn force_new_cluster(
             config.data_dir.display()
         );
         return Ok(());
+    }
+
+    let address = advertised_peer_urls(config);
+    let checked = check_cluster_is_lost(&data_dir.files(), address.as_deref(), Some(tls));
+    if let Err(error @ RecoverError::ClusterServes(_)) = checked {
+        let directory = config.data_dir.display();
+        let text =
+            format!("--force-new-cluster: {error}, or run `driftless recover --force {directory}`");
+        return Err(ServeError::Config(ConfigError::Contradiction(text)));
     }
 
     let unusable =

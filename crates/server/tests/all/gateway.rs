@@ -347,6 +347,9 @@ async fn by_default_a_foreign_web_page_changes_nothing() {
     let refused = exchange(&server, &head("https://other.example"), put).await;
     assert_eq!(refused.0, 403, "{refused:?}");
 
+    let rebound = head("http://localhost:2379").replace("localhost", "page.example");
+    assert_eq!(exchange(&server, &rebound, put).await.0, 403);
+
     let own = exchange(&server, &head("http://localhost:2379"), put).await;
     assert!(own.0 == 200 && format!("{own:?}").contains(r#"revision\":\"2"#), "{own:?}");
 }

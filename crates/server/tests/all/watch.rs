@@ -77,6 +77,18 @@ async fn a_watcher_of_a_future_revision_waits() {
 }
 
 #[tokio::test]
+async fn only_a_start_far_in_the_future_is_cancelled_as_compacted() {
+    let server = start().await;
+    let mut stream = server.watch().await;
+    let from = |start_revision| WatchCreateRequest { start_revision, ..watch_request("k", "") };
+    create(&mut stream, from(10_000_001)).await;
+    create(&mut stream, from(10_000_002)).await;
+
+    let cancelled = stream.next().await;
+    assert_eq!((cancelled.watch_id, cancelled.canceled, cancelled.compact_revision), (1, true, 1));
+}
+
+#[tokio::test]
 async fn a_compacted_start_is_created_then_cancelled() {
     let server = start().await;
     for n in 2..=6 {

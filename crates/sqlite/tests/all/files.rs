@@ -294,3 +294,12 @@ async fn a_cluster_starts_from_an_existing_database_and_sqlite_opens_its_export(
     let member: Member = builder(&restored, 1).start_from(&export).start().unwrap().handle();
     assert_eq!(read(&member, EVERYTHING).await, read(&members[0], EVERYTHING).await);
 }
+
+#[test]
+fn a_host_refuses_an_application_in_sqlite() {
+    let home = tempfile::tempdir().unwrap();
+    let groups = driftless::Groups::new().bytes(.., |_, _| <crate::support::Machine>::new());
+    let builder = driftless::Builder::new(driftless::NodeId(1), "test", home.path(), groups);
+    let refusal = builder.members(["127.0.0.1:0"]).start_host().unwrap_err().to_string();
+    assert!(refusal.contains("cannot keep the files"), "{refusal}");
+}

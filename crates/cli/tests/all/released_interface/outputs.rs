@@ -115,7 +115,7 @@ fn follow(session: &mut Session<'_>) {
     session.member = "n5";
     let follower = session.spawn(&format!("follow {source}"), "\"ready\"");
     session.end("follow", follower);
-    session.run(&format!("follow {source} --switch"));
+    session.run(&format!("follow {source} --switch --rehearse"));
     session.stop("n5");
     session.member = "n1";
 }

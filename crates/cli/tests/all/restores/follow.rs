@@ -48,14 +48,14 @@ fn a_switch_gives_the_last_state_of_the_source() {
         // The first member has older users and leases. A client writes at about the time of the switch.
         source.cut_off();
         let before = source.model.clone();
-        let mut switch = follow(&source, &target, &["--switch"]);
+        let mut switch = follow(&source, &target, &["--switch", "--rehearse"]);
         switch.expect("following");
         std::thread::sleep(Duration::from_millis(source.random.u64(2900..3200)));
         source.put("late");
         let is_switched = switch.ended().success();
         assert_eq!(is_standby(&target.client()), !is_switched, "{:?}", switch.output);
         if !is_switched {
-            let mut switch = follow(&source, &target, &["--switch"]);
+            let mut switch = follow(&source, &target, &["--switch", "--rehearse"]);
             assert!(switch.ended().success(), "{:?}", switch.output);
         }
         let store = saved(&target.client().endpoints, &source.path("target.db")).reader();
@@ -81,7 +81,7 @@ fn a_source_that_was_restored_is_not_followed() {
             following.kill();
         }
         source.restore(&early, early_model);
-        let later = follow(&source, &target, &["--switch"]);
+        let later = follow(&source, &target, &["--switch", "--rehearse"]);
         for mut command in [Some(later), is_running.then_some(following)].into_iter().flatten() {
             assert!(!command.ended().success());
             assert!(command.output.concat().contains("restored"), "{:?}", command.output);

@@ -138,8 +138,10 @@ async fn a_backup_replaces_a_damaged_snapshot_and_a_start_refuses_a_later_file()
     let directory = new.cluster.directory_of(1);
     fs::create_dir_all(&directory).unwrap();
     mark_for_restore(&directory, &file).unwrap();
-    let later = SystemTime::now() + Duration::from_secs(1_000);
-    fs::File::options().write(true).open(&file).unwrap().set_modified(later).unwrap();
+    host.export(&file).await.unwrap();
+    let earlier = SystemTime::now() - Duration::from_secs(1_000);
+    fs::File::options().write(true).open(&file).unwrap().set_modified(earlier).unwrap();
+    assert!(!file.with_added_extension("kept-1").exists());
     let refusal = new.builder(1).start_host().unwrap_err().to_string();
     assert!(refusal.contains("has changed since"), "{refusal}");
     mark_for_restore(&directory, &file).unwrap();

@@ -73,15 +73,18 @@ async fn hosts_and_clients_use_encrypted_connections() {
     use driftless::{Builder, ClientPort, Groups, NodeId, Tls, TlsOptions, Typed};
 
     let Hosts { cluster, clients } = Hosts::new(2);
-    let authority = driftless_tls::testing::Authority::new(&cluster.directory.path().join("ca"));
-    let issued = authority.issue("host", &["127.0.0.1"]);
-    let options = TlsOptions::mutual(&issued.certificate, &issued.key, authority.certificate());
-    let tls = Tls::load(options).unwrap();
+    let [peer_tls, tls] = ["members", "clients"].map(|name| {
+        let authority =
+            driftless_tls::testing::Authority::new(&cluster.directory.path().join(name));
+        let issued = authority.issue("host", &["127.0.0.1"]);
+        Tls::load(TlsOptions::mutual(&issued.certificate, &issued.key, authority.certificate()))
+            .unwrap()
+    });
     let hosts = [1, 2].map(|id| {
         let port = ClientPort::new(&clients[id as usize - 1]).tls(tls.clone());
         let groups = Groups::new().typed(.., |_| Typed::<Counter>::new()).listen_for_clients(port);
         let builder = Builder::new(NodeId(id), "test", cluster.directory_of(id), groups);
-        super::start(builder.members(&cluster.addresses).tls(tls.clone()))
+        super::start(builder.members(&cluster.addresses).tls(peer_tls.clone()))
     });
     create(&hosts[0], [1], &[2]).await;
     let client = HostClient::connect_with_tls("test", &clients[0], tls).await.unwrap();

@@ -90,6 +90,26 @@ async fn a_dead_host_is_drained_once_another_host_can_take_its_place() {
 }
 
 #[tokio::test]
+async fn a_drained_host_gets_no_members_until_it_is_undrained() {
+    let hosts = LocalHosts::start(4, groups::<0>).unwrap();
+    let first = host(&hosts, 1);
+    create(&first, 0..4, &[1, 2, 3]).await;
+    let members_of_third = async || {
+        first.groups().await.unwrap().values().filter(|on| on.contains(&NodeId(3))).count()
+    };
+
+    eventually_async("the host is drained", async || first.drain(NodeId(3)).await.ok()).await;
+    for group in 4..8 {
+        host(&hosts, 2).create_group_anywhere(GroupId(group), 3).await.unwrap();
+    }
+    assert_eq!(members_of_third().await, 0);
+
+    first.undrain(NodeId(3)).await.unwrap();
+    first.create_group_anywhere(GroupId(8), 3).await.unwrap();
+    assert_eq!(members_of_third().await, 1);
+}
+
+#[tokio::test]
 async fn a_host_hands_over_and_its_metrics_do_not_grow_with_the_groups() {
     let hosts = LocalHosts::start(3, groups::<0>).unwrap();
     let first = host(&hosts, 1);

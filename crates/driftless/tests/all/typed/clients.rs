@@ -93,6 +93,7 @@ async fn a_request_id_outlives_its_client_and_the_members() {
     let client = connect(&all).await;
     let stored = format!("{used}\n");
     assert_eq!(client.call_once(stored.parse().unwrap(), Command::Add(5)).await, Ok(5));
+    assert!(matches!(client.call_once(used, Command::Add(7)).await, Err(CallError::Invalid(_))));
     assert_eq!(client.call_once(unused, Command::Add(5)).await, Ok(60));
     assert!(stored[..stored.len() - 2].parse::<RequestId>().is_err());
 }
@@ -252,4 +253,44 @@ async fn only_clients_with_a_trusted_certificate_are_served() {
     );
     assert!(matches!(foreign, Err(CallError::Refused(_))), "{foreign:?}");
     assert!(plain.unwrap_err().to_string().contains("TLS"));
+}
+
+#[cfg(feature = "tls")]
+#[tokio::test]
+async fn a_member_starts_only_if_no_certificate_of_a_client_passes_for_a_member() {
+    use driftless::{ClientPort, Tls, TlsOptions};
+    use driftless_tls::AllowedNames;
+    use driftless_tls::testing::Authority;
+
+    let members = Members::new(1);
+    let [shared, separate] = ["shared", "separate"].map(|name| {
+        let authority = Authority::new(&members.cluster.directory.path().join(name));
+        let issued = authority.issue("member", &["127.0.0.1"]);
+        TlsOptions::mutual(&issued.certificate, &issued.key, authority.certificate())
+    });
+    let mut only_members = shared.clone();
+    only_members.allowed_names = AllowedNames::CommonNames(vec!["member".into()]);
+    let mut open = shared.clone();
+    open.require_client_certificate = false;
+
+    for (for_peers, for_clients, starts) in [
+        (&shared, None, false),
+        (&shared, Some(&shared), false),
+        (&only_members, None, false),
+        (&only_members, Some(&shared), true),
+        (&shared, Some(&separate), true),
+        (&shared, Some(&open), true),
+        (&open, None, true),
+    ] {
+        let load = |options: &TlsOptions| Tls::load(options.clone()).unwrap();
+        let mut port = ClientPort::new(&members.clients[0]);
+        if let Some(options) = for_clients {
+            port = port.tls(load(options));
+        }
+        match members.builder::<Counter>(1).tls(load(for_peers)).listen_for_clients(port).start() {
+            Ok(member) if starts => member.stop().await,
+            Ok(_) => panic!("it starts with {for_peers:?} and {for_clients:?}"),
+            Err(error) => assert!(!starts && error.to_string().contains("as a member"), "{error}"),
+        }
+    }
 }

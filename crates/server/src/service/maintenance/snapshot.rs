@@ -93,6 +93,7 @@ impl<B: Backend> Maintenance<B> {
             applied_index: status.applied_index.0,
             term: status.term.0,
             token_seed: new_token_key()?,
+            bootstrap_id: self.member.backend().bootstrap_id().unwrap_or(0),
         };
         let reader = store.clone();
         let begin = move || {

@@ -25,6 +25,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
+/// A watch that begins more revisions ahead comes from another history, as after the undo of a restore. Its client must
+/// list again. No member that serves lags that far.
+const FUTURE_REVISIONS_MAX: i64 = 10_000_000;
 /// etcd's watch ID for the whole stream or no watcher.
 const NO_WATCHER: i64 = -1;
 
@@ -236,7 +239,12 @@ impl<'a, B: Backend> WatchStream<'a, B> {
             created: true,
             ..pb::WatchResponse::default()
         })
-        .await
+        .await?;
+
+        if create.start_revision.saturating_sub(revision) > FUTURE_REVISIONS_MAX {
+            return self.cancel_compacted(watch_id, revision).await;
+        }
+        Ok(())
     }
 
     /// The ID of a watcher whose client has chosen none.
