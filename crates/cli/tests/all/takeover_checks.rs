@@ -415,8 +415,11 @@ fn a_migration_waits_for_a_majority_with_equal_keys() {
         for name in ["n1", "n2"] {
             migration.stop(name);
             migration.start("driftless", name, &[]);
-            let waits = migration.cluster.process(name).expect("differ from those of this member");
-            assert!(waits.contains("etcd's files are unchanged"), "{waits}");
+            if name == damaged {
+                let waits =
+                    migration.cluster.process(name).expect("differ from those of this member");
+                assert!(waits.contains("etcd's files are unchanged"), "{waits}");
+            }
             if name == "n1" {
                 migration.etcdctl("n3", &["put", "later", "v"]);
             }

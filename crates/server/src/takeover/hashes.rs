@@ -20,6 +20,8 @@ pub(super) const HASH_PATH: &str = "/members/hashkv";
 
 /// The time for the hash of a small store, and the speed of a slow member.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// A member that is too slow this often counts as one that is down.
+const SLOW_ATTEMPTS: u64 = 4;
 const HASHED_BYTES_PER_SECOND: u64 = 20_000_000;
 /// The pause before another comparison is this many times as long as the last one, plus [`PAUSE_MIN`].
 const PAUSE_FACTOR: u32 = 20;
@@ -89,9 +91,13 @@ impl Hashes {
         tls: Tls,
         news: mpsc::Sender<PeerEvent>,
     ) {
-        loop {
+        for attempt in 1.. {
             let began = Instant::now();
             let is_equal = self.compare(&other, &tls).await;
+            // The first result lets this member vote, and the other one may only have been busy.
+            if is_equal.is_none() && began.elapsed() >= ANSWER_TIMEOUT && attempt < SLOW_ATTEMPTS {
+                continue;
+            }
             let _ = news.send(PeerEvent::Compared(other.id, is_equal)).await;
             if is_equal == Some(true) {
                 return;
