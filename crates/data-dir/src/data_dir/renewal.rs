@@ -71,7 +71,14 @@ pub(super) fn renew_after_undo(current: &Path, old: &Path, is_restored: bool) ->
 
     // On a full disk the undo must still work. Watchers then list again because their revisions are far in the future.
     match (PendingRenewal { undone_at: Some(SystemTime::now()), ..earlier }).write(&old) {
-        Err(error) if error.kind() == io::ErrorKind::StorageFull => Ok(()),
+        Err(error)
+            if matches!(
+                error.kind(),
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded
+            ) =>
+        {
+            Ok(())
+        }
         written => written,
     }
 }

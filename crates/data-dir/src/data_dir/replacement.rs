@@ -172,7 +172,7 @@ impl Replacement {
         let exchanged = self.exchange(&inventory);
         if exchanged.is_err() {
             // If this fails too, the member refuses to start, and names the commands that continue.
-            let _ = self.return_to_prepared();
+            let _ = self.take_back_exchange();
         }
         exchanged.map(|()| Outcome::Changed)
     }
@@ -210,8 +210,9 @@ impl Replacement {
     }
 
     /// Takes the phases of [`Self::exchange`] backwards, so that the command can be repeated.
-    fn return_to_prepared(&mut self) -> io::Result<()> {
-        if self.name.phase == Phase::NewIn {
+    fn take_back_exchange(&mut self) -> io::Result<()> {
+        let was_moved_in = self.name.phase == Phase::NewIn;
+        if was_moved_in {
             self.move_out(&self.inventory()?, NEW)?;
             self.advance(Phase::OldOut)?;
         }
@@ -219,10 +220,19 @@ impl Replacement {
             self.places().iter().try_for_each(|place| place.move_in(OLD))?;
             self.advance(Phase::Prepared)?;
         }
+
+        // A part of the new log may be on the volume of the log by now, so the data is prepared again.
+        if was_moved_in {
+            self.advance(Phase::Incomplete)?;
+            self.wal_dir
+                .iter()
+                .try_for_each(|wal_dir| remove(&log_folder(wal_dir, &self.name.label)))?;
+            self.discard()?;
+        }
         Ok(())
     }
 
-    /// Puts the old data back, from any phase.
+    /// Puts the old data back, from any phase. After a failure, the data that was in use is in place again if possible.
     pub fn undo(&mut self) -> Result<Outcome, Refusal> {
         match self.name.phase {
             Phase::Incomplete | Phase::Prepared => {
@@ -233,21 +243,44 @@ impl Replacement {
             _ => {}
         }
         let (inventory, _locks) = self.begin_to_move()?;
-        if self.name.phase == Phase::Done {
+        let was_done = self.name.phase == Phase::Done;
+        if was_done {
             let content =
                 inventory.replaced(&self.name.label).and_then(|it| it.content.as_ref().ok());
             let is_restored = content.is_none_or(|it| !it.source.starts_with(Self::SET_ASIDE));
             renew_after_undo(&self.root, &self.folder().join(OLD), is_restored)?;
         }
+
+        let moved = self.move_old_back(&inventory);
+        if moved.is_err() && was_done {
+            // If this fails too, the member refuses to start, and names the command that continues.
+            let _ = self.take_back_undo();
+        }
+        Ok(moved.map(|()| Outcome::Changed)?)
+    }
+
+    fn move_old_back(&mut self, inventory: &Inventory) -> io::Result<()> {
         if matches!(self.name.phase, Phase::NewIn | Phase::Done | Phase::NewOut) {
             self.create_log_folder()?;
             self.advance(Phase::NewOut)?;
-            self.move_out(&inventory, NEW)?;
+            self.move_out(inventory, NEW)?;
         }
         self.advance(Phase::OldIn)?;
         self.places().iter().try_for_each(|place| place.move_in(OLD))?;
-        self.advance(Phase::Undone)?;
-        Ok(Outcome::Changed)
+        self.advance(Phase::Undone)
+    }
+
+    /// Takes the phases of [`Self::move_old_back`] backwards.
+    fn take_back_undo(&mut self) -> io::Result<()> {
+        if self.name.phase == Phase::OldIn {
+            self.move_out(&self.inventory()?, OLD)?;
+            self.advance(Phase::NewOut)?;
+        }
+        if self.name.phase == Phase::NewOut {
+            self.places().iter().try_for_each(|place| place.move_in(NEW))?;
+            self.advance(Phase::Done)?;
+        }
+        Ok(())
     }
 
     /// The folders with the data that is not in use: the old data, or after an undo the new data.

@@ -293,3 +293,24 @@ fn a_mistyped_directory_does_not_take_a_log_of_release_0_1_4() {
     let opened = Replacement::open_or_create(&machine.at("typo"), Some(&machine.at("wal")), "a");
     assert!(matches!(opened, Err(Refusal::NoDirectory(_))));
 }
+
+#[test]
+fn an_undo_that_fails_leaves_the_member_able_to_start() {
+    let mut failures = 0;
+    for operations in 0.. {
+        let machine = Machine::with(&OLD_FILES);
+        machine.restore("b").unwrap();
+        let mut result = None;
+        if !with_fault(Fault::OneError, operations, || result = Some(machine.undo("b"))) {
+            break;
+        }
+        // If only the last sync has failed, the old data is in place.
+        let live =
+            machine.live().unwrap_or_else(|| panic!("the member cannot start after {operations}"));
+        assert!(live == ["b"; 2] || live == ["old"; OLD_FILES.len()], "{operations}: {live:?}");
+        failures += usize::from(result.unwrap().is_err() && live == ["b"; 2]);
+        machine.undo("b").unwrap();
+        assert_eq!(machine.live().unwrap(), vec!["old"; OLD_FILES.len()]);
+    }
+    assert!(failures > 4, "the faults have had no effect");
+}

@@ -29,6 +29,8 @@ pub(super) enum Fault {
     End,
     /// Operations that need space fail.
     FullDisk,
+    /// One operation fails, as on a network file system.
+    OneError,
 }
 
 thread_local!(static DISK: RefCell<Option<Disk>> = const { RefCell::new(None) });
@@ -157,6 +159,10 @@ impl Disk {
         let error = match (&mut self.fault, effect) {
             (Some((Fault::End, 0)), _) => io::Error::other("the process has ended"),
             (Some((Fault::FullDisk, 0)), Effect::Allocates) => io::ErrorKind::StorageFull.into(),
+            (fault @ Some((Fault::OneError, 0)), _) => {
+                *fault = None;
+                io::Error::other("the file server does not answer")
+            }
             (fault, _) => {
                 *fault = fault.map(|(fault, left)| (fault, left.saturating_sub(1)));
                 return Ok(());
