@@ -129,6 +129,7 @@
 //!
 //! With the feature `tls`, `Builder::tls` encrypts and authenticates the connections between
 //! members. It also covers the client port, unless `ClientPort::tls` gives that its own certificates.
+//! If the members demand certificates, the port needs its own, so that no client can join as a member.
 //!
 //! # Log messages
 //!

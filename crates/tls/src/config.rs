@@ -115,12 +115,22 @@ impl Config {
         self.end.is_some_and(|end| end < seconds_since_1970(SystemTime::now()))
     }
 
-    /// The public keys of the authorities in the file.
-    pub(crate) fn authority_keys(&self) -> BTreeSet<Vec<u8>> {
+    /// Whether a certificate that `other` accepts could also lead to an authority in this file, because both files have an
+    /// authority with one key, or an authority in this file has issued one in the other.
+    pub(crate) fn trusts_authority_of(&self, other: &Self) -> bool {
+        self.authorities().any(|own| {
+            other.authorities().any(|its| {
+                let is_issued =
+                    its.0.issuer() == own.0.subject() && its.0.issuer() != its.0.subject();
+                is_issued || its.0.public_key().raw == own.0.public_key().raw
+            })
+        })
+    }
+
+    fn authorities(&self) -> impl Iterator<Item = Certificate<'_>> {
         let certificates =
             self.material.authorities.get().into_iter().flat_map(|it| it.certificates());
-        let parsed = certificates.filter_map(|der| Certificate::parse(der));
-        parsed.map(|certificate| certificate.0.public_key().raw.to_vec()).collect()
+        certificates.filter_map(|der| Certificate::parse(der))
     }
 
     /// Whether the revocation list has one of these certificates.

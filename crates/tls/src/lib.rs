@@ -47,7 +47,7 @@ pub use config::Validity;
 pub use error::{FileProblem, FileRole, LoadError};
 pub use failure::TlsFailure;
 pub use options::{AllowedNames, IdentityFiles, TlsOptions};
-pub use reload::{Tls, client_authorities, differences_from_go, limits_names};
+pub use reload::{Tls, accepts_clients_of, differences_from_go, limits_names};
 pub use revocation::Revocable;
 #[cfg(feature = "self-signed")]
 pub use self_signed::{SelfSigned, self_signed};

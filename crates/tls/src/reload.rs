@@ -6,7 +6,6 @@ use crate::options::AllowedNames;
 use crate::options::TlsOptions;
 use crate::stream::TlsStream;
 use crate::system::{FileVersion, file_version};
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Weak};
@@ -132,9 +131,11 @@ pub fn differences_from_go(tls: &Tls) -> Vec<String> {
     tls.shared.config.borrow().differences_from_go()
 }
 
-/// The public keys of the authorities whose certificates admit a client. There are none if a client needs no certificate.
-pub fn client_authorities(tls: &Tls) -> BTreeSet<Vec<u8>> {
-    if tls.requires_client_certificate() { tls.config().authority_keys() } else { BTreeSet::new() }
+/// Whether `tls` could accept the certificates that `other` demands from its clients.
+pub fn accepts_clients_of(tls: &Tls, other: &Tls) -> bool {
+    tls.requires_client_certificate()
+        && other.requires_client_certificate()
+        && tls.config().trusts_authority_of(&other.config())
 }
 
 /// Whether the certificate of the other side must have one of a list of names.

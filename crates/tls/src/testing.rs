@@ -37,16 +37,34 @@ impl Authority {
     /// Creates an authority, and writes its certificate to `ca.crt` in `directory`. It is also valid
     /// for `localhost`, like many self-signed certificates.
     pub fn new(directory: &Path) -> Self {
+        Self::create(directory, "test CA", |parameters, key| {
+            CertifiedIssuer::self_signed(parameters, key).expect(CREATED)
+        })
+    }
+
+    fn create(
+        directory: &Path,
+        common_name: &str,
+        sign: impl FnOnce(CertificateParams, KeyPair) -> CertifiedIssuer<'static, KeyPair>,
+    ) -> Self {
         let mut parameters = CertificateParams::new(vec!["localhost".to_owned()]).expect(CREATED);
-        parameters.distinguished_name = name("test CA");
+        parameters.distinguished_name = name(common_name);
         parameters.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let (directory, key) = (directory.to_owned(), new_key());
         std::fs::create_dir_all(&directory).expect(WRITTEN);
         std::fs::write(directory.join("ca.key"), key.serialize_pem()).expect(WRITTEN);
-        let issuer = CertifiedIssuer::self_signed(parameters, key).expect(CREATED);
+        let issuer = sign(parameters, key);
         std::fs::write(directory.join("ca.crt"), issuer.pem()).expect(WRITTEN);
         Self { issuer, directory, next_serial: AtomicU64::new(1) }
+    }
+
+    /// Creates an authority that this one has issued, like [`Authority::new`].
+    #[must_use]
+    pub fn intermediate(&self, directory: &Path) -> Self {
+        Self::create(directory, "intermediate test CA", |parameters, key| {
+            CertifiedIssuer::signed_by(parameters, key, &self.issuer).expect(CREATED)
+        })
     }
 
     /// The certificate of the authority.

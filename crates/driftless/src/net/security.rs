@@ -2,7 +2,7 @@
 //! implements.
 
 use crate::net::address::Address;
-use std::collections::BTreeSet;
+use std::any::Any;
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 
 /// Encrypts connections to peers.
-pub(crate) trait Security: Send + Sync {
+pub(crate) trait Security: Any + Send + Sync {
     /// Accepts the connection of a peer with this address. (A Unix socket has none.)
     fn accept(&self, stream: TcpStream, address: Option<IpAddr>) -> Handshake<'_>;
 
@@ -23,8 +23,8 @@ pub(crate) trait Security: Send + Sync {
     /// Whether a peer must present a certificate of a trusted authority.
     fn requires_certificates(&self) -> bool;
 
-    /// The public keys of those authorities. There are none if a peer needs no certificate.
-    fn client_authorities(&self) -> BTreeSet<Vec<u8>>;
+    /// Whether it could accept the certificates that `other` demands from its clients.
+    fn accepts_clients_of(&self, other: &dyn Security) -> bool;
 
     /// Whether that certificate must also have one of a list of names.
     fn limits_names(&self) -> bool;

@@ -3,7 +3,7 @@
 use crate::net::security::{Handshake, SecureStream, Security};
 use driftless_tls::FileRole;
 use driftless_tls::{Stream, Tls, TlsFailure, TlsStream};
-use std::collections::BTreeSet;
+use std::any::Any;
 use std::io;
 use std::net::IpAddr;
 use tokio::net::TcpStream;
@@ -36,8 +36,9 @@ impl Security for Tls {
         self.requires_client_certificate()
     }
 
-    fn client_authorities(&self) -> BTreeSet<Vec<u8>> {
-        driftless_tls::client_authorities(self)
+    fn accepts_clients_of(&self, other: &dyn Security) -> bool {
+        let other = (other as &dyn Any).downcast_ref().expect("only `Tls` implements the trait");
+        driftless_tls::accepts_clients_of(self, other)
     }
 
     fn limits_names(&self) -> bool {

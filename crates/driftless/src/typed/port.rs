@@ -74,7 +74,7 @@ fn admits_clients_as_members(port: &ClientPort, peers: &dyn Security) -> bool {
         let is_encrypted = address::parse(&port.address).any(|it| it.uses_tls(true));
         return is_encrypted && peers.requires_certificates();
     };
-    !peers.limits_names() && !peers.client_authorities().is_disjoint(&clients.client_authorities())
+    !peers.limits_names() && peers.accepts_clients_of(&**clients)
 }
 
 impl BoundPort {

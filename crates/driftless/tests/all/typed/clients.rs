@@ -263,11 +263,14 @@ async fn a_member_starts_only_if_no_certificate_of_a_client_passes_for_a_member(
     use driftless_tls::testing::Authority;
 
     let members = Members::new(1);
-    let [shared, separate] = ["shared", "separate"].map(|name| {
-        let authority = Authority::new(&members.cluster.directory.path().join(name));
-        let issued = authority.issue("member", &["127.0.0.1"]);
-        TlsOptions::mutual(&issued.certificate, &issued.key, authority.certificate())
-    });
+    let folder = |name| members.cluster.directory.path().join(name);
+    let root = Authority::new(&folder("shared"));
+    let intermediate = root.intermediate(&folder("intermediate"));
+    let [shared, intermediate, separate] =
+        [root, intermediate, Authority::new(&folder("separate"))].map(|authority| {
+            let issued = authority.issue("member", &["127.0.0.1"]);
+            TlsOptions::mutual(&issued.certificate, &issued.key, authority.certificate())
+        });
     let mut only_members = shared.clone();
     only_members.allowed_names = AllowedNames::CommonNames(vec!["member".into()]);
     let mut open = shared.clone();
@@ -276,6 +279,8 @@ async fn a_member_starts_only_if_no_certificate_of_a_client_passes_for_a_member(
     for (for_peers, for_clients, starts) in [
         (&shared, None, false),
         (&shared, Some(&shared), false),
+        (&shared, Some(&intermediate), false),
+        (&intermediate, Some(&shared), true),
         (&only_members, None, false),
         (&only_members, Some(&shared), true),
         (&shared, Some(&separate), true),
