@@ -173,6 +173,7 @@ impl Loader {
             witnesses: self.supplement.witnesses,
             non_voters: self.supplement.non_voters,
             removed: Vec::new(),
+            bootstrap_id: self.supplement.bootstrap_id,
             token_seed: self.token_seed,
             alarms: self.alarms,
         })

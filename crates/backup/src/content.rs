@@ -29,6 +29,8 @@ pub struct Backup {
     pub(crate) non_voters: Vec<u64>,
     /// The members that the cluster has removed, if this is the data directory of etcd.
     pub(crate) removed: Vec<u64>,
+    /// The bootstrap ID of the cluster, or 0 if the backup lacks it.
+    pub(crate) bootstrap_id: u64,
     /// See [`auth::token_seed`](super::auth::token_seed).
     pub(crate) token_seed: Bytes,
     /// The active alarms.

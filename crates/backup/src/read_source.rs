@@ -73,6 +73,7 @@ impl Backup {
             removed: Vec::new(),
             witnesses: Vec::new(),
             non_voters: Vec::new(),
+            bootstrap_id: 0,
             token_seed: Bytes::new(),
             alarms: Vec::new(),
         }))

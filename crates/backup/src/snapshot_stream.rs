@@ -71,7 +71,9 @@ impl SnapshotPlan {
     /// The snapshot of a backup. Its leases have their whole TTL.
     pub(crate) fn of_backup(backup: &Backup) -> Result<Self, StreamError> {
         let (history, members) = (backup.reader().history(), backup.members.clone());
-        let cluster = backup.cluster_id.iter().map(|id| cluster_id_entry(*id, &members)).collect();
+        let cluster_id = backup.cluster_id.map(|id| cluster_id_entry(id, &members));
+        let supplement = (backup.bootstrap_id != 0).then(|| Supplement::of_backup(backup).entry());
+        let cluster = cluster_id.into_iter().chain(supplement).collect();
         let (term, index) = (backup.last_term, backup.last_entry);
         let at = Snapshot { term, index, members, removed: Vec::new() };
         let small_buckets = buckets_with(&history, &at, cluster, &backup.token_seed);

@@ -1,6 +1,7 @@
 //! [`Supplement`]: the state of Driftless for which etcd's format has no place. It is one entry in the
 //! bucket `cluster`, which etcd ignores.
 
+use crate::Backup;
 use driftless_api::MemberRole;
 use driftless_etcd_files::bbolt::{Database, Entry, ReadAt};
 use driftless_etcd_files::schema::{CLUSTER, Meta, SchemaError};
@@ -66,6 +67,18 @@ impl Supplement {
             non_voters: with_role(MemberRole::Learner),
             remaining_ttls: remaining_ttls.collect(),
             bootstrap_id: cluster.bootstrap_id,
+        }
+    }
+
+    /// Its leases have their whole TTL.
+    pub(crate) fn of_backup(backup: &Backup) -> Self {
+        Self {
+            index: backup.last_entry,
+            term: backup.last_term,
+            witnesses: backup.witnesses.clone(),
+            non_voters: backup.non_voters.clone(),
+            remaining_ttls: BTreeMap::new(),
+            bootstrap_id: backup.bootstrap_id,
         }
     }
 

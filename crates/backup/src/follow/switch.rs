@@ -43,13 +43,15 @@ impl Switching {
         // The operator must know the undo, even if this command is killed next.
         target.report(FollowEvent::Blocking { source: source.name() })?;
         self.alarmed.set(Some(member));
-        send_alarm(source, pb::AlarmAction::Activate, member).await
+        send_alarm(source, pb::AlarmAction::Activate, member).await.map(drop)
     }
 
     /// To be called if the switch has certainly not been made.
     pub(super) async fn unblock(&self, source: &Source<'_>, target: &Target<'_>) {
         if let Some(member) = self.alarmed.take()
             && send_alarm(source, pb::AlarmAction::Deactivate, member).await.is_ok()
+            // An earlier command that was killed may have left its own alarm.
+            && send_alarm(source, pb::AlarmAction::Get, 0).await.is_ok_and(|it| it.alarms.is_empty())
         {
             let _ = target.report(FollowEvent::Unblocked);
         }
@@ -60,13 +62,12 @@ async fn send_alarm(
     source: &Source<'_>,
     action: pb::AlarmAction,
     member_id: u64,
-) -> Result<(), CopyError> {
+) -> Result<pb::AlarmResponse, CopyError> {
     let cluster = source.cluster();
     let request =
         pb::AlarmRequest { action: action as i32, member_id, alarm: pb::AlarmType::Corrupt as i32 };
     // Like a read, this call can be repeated at another member.
     let send =
         async |channel| MaintenanceClient::new(channel).alarm(cluster.request(request)).await;
-    super::source::read(cluster, send).await?;
-    Ok(())
+    Ok(super::source::read(cluster, send).await?.into_inner())
 }

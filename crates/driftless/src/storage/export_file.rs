@@ -10,7 +10,7 @@
 //! | 50 | 4 | CRC32C of the bytes above |
 //! | 54 | | the state: the snapshot of the state machine |
 //! | | 4 | CRC32C of the state |
-//! | | 8 | only in format 2: the bootstrap ID of the cluster |
+//! | | 8 + 4 | only in format 2: the bootstrap ID of the cluster, and its CRC32C |
 //!
 //! Format 2 is written once the members have agreed on protocol 5, so that a rollback can read all exports before that.
 //! If the state is an SQLite database, the file begins with it, and the header comes last. SQLite
@@ -33,7 +33,7 @@ use tokio::sync::oneshot;
 const MAGIC: &[u8; 16] = b"driftless export";
 const FORMAT: u32 = 2;
 const FORMAT_WITHOUT_ID: u32 = 1;
-const ID_BYTES: usize = 8;
+const ID_BYTES: usize = 8 + CHECKSUM_BYTES;
 const SQLITE_MAGIC: &[u8; 16] = b"SQLite format 3\0";
 /// The length of an SQLite database is a multiple of this, and that of its export is not.
 const SQLITE_PAGE_BYTES_MIN: u64 = 512;
@@ -118,7 +118,9 @@ pub(crate) fn write_stream<R: Read>(
 fn supersedes(new: &Path, old: &Path) -> bool {
     let header = |path| Header::read(&File::open(path).ok()?).ok();
     header(new).zip(header(old)).is_some_and(|(new, old)| {
-        new.bootstrap.is_complete() && new.bootstrap == old.bootstrap && new.last >= old.last
+        // Two restores of one file have the same ID. The second may have more terms, and fewer entries.
+        let is_later = new.last.term >= old.last.term && new.last.index >= old.last.index;
+        new.bootstrap.is_complete() && new.bootstrap == old.bootstrap && is_later
     })
 }
 
@@ -140,7 +142,9 @@ fn write_to<R: Read>(
 
     let has_id = agreed.protocol >= Version::RELEASE_0_3;
     if has_id {
-        file.write_all(&bootstrap(state).0.to_le_bytes())?;
+        let id = bootstrap(state).0.to_le_bytes();
+        file.write_all(&id)?;
+        file.write_all(&crc32c(&id).to_le_bytes())?;
     }
 
     let mut header = MAGIC.to_vec();
@@ -274,6 +278,11 @@ impl Header {
         file.read_exact(&mut trailer[..CHECKSUM_BYTES + id_bytes])?;
         let mut fields = &trailer[..];
         let (state_checksum, bootstrap) = (fields.get_u32_le(), BootstrapId(fields.get_u64_le()));
+        if format == FORMAT && fields.get_u32_le() != crc32c(&bootstrap.0.to_le_bytes()) {
+            return Err(ExportFileError::Damaged(
+                "the checksum of its cluster's ID does not match",
+            ));
+        }
         Ok(Self {
             last,
             agreed,

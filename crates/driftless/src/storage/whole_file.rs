@@ -68,7 +68,7 @@ pub fn install_backup(
 /// The notice for a file that [`install_backup`] has kept.
 pub fn kept_notice(kept: &Path) -> String {
     format!(
-        "the previous file may be no older backup of this cluster, so it is kept as {}",
+        "the previous file may not be an older backup of this cluster, so it is kept as {}",
         kept.display()
     )
 }

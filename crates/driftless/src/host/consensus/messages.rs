@@ -63,7 +63,7 @@ impl HostConsensus {
                 }
                 // A host has only snapshots.
                 ApplicationMessage::RenewCheckpoint => MemberEvent::Snapshot,
-                ApplicationMessage::OpenSnapshot(reply) => open_snapshot_event(reply),
+                ApplicationMessage::OpenSnapshot(reply) => open_snapshot_event(group, reply),
                 ApplicationMessage::Handler(handler, runtime) => {
                     member.front.register_handler(handler, runtime);
                     continue;
@@ -122,9 +122,18 @@ impl HostConsensus {
 }
 
 /// The event that opens a member's newest snapshot in a job, because that needs the disk.
-fn open_snapshot_event(reply: OpenReply) -> MemberEvent {
-    MemberEvent::ReadSnapshots(Box::new(|snapshots| {
+fn open_snapshot_event(group: GroupId, reply: OpenReply) -> MemberEvent {
+    MemberEvent::ReadSnapshots(Box::new(move |snapshots| {
+        // The groups of one restore can have the same ID, and the export of one must not replace that of another.
+        let opened = open_newest(snapshots).map(|mut export| {
+            if export.bootstrap.is_complete() {
+                let bytes = [export.bootstrap.0, group.0].map(u64::to_le_bytes).concat();
+                export.bootstrap.0 =
+                    export.bootstrap.0 >> 32 << 32 | u64::from(crc32c::crc32c(&bytes).max(1));
+            }
+            export
+        });
         // The caller may have stopped waiting.
-        let _ = reply.send(open_newest(snapshots));
+        let _ = reply.send(opened);
     }))
 }
