@@ -230,7 +230,7 @@ def test_a_cluster_with_the_unit_of_0_1_2_is_upgraded(boot):
         machine.shell("sudo systemctl stop driftless")
     for machine in machines:
         machine.shell(*manual("operators/upgrades.md", "From the unit of 0.1.2 to the Debian package"))
-    eventually(lambda: "protocol 4" in driftless("status --check"))
+    eventually(lambda: "protocol 5" in driftless("status --check"))
     for machine in machines:
         assert machine.unit("DynamicUser") == "no" and machine.unit("UnitFileState") == "enabled"
         assert machine.shell("stat --format=%U:%F /var/lib/driftless") == "driftless:directory\n"

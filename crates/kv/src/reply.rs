@@ -139,7 +139,10 @@ pub enum ApplyError {
     #[error("{0}")]
     Auth(AuthError),
     /// The ranges of a transaction would return too much.
-    #[error("the response is too large: read fewer keys in a transaction")]
+    #[error(
+        "the response is too large: read fewer keys in a transaction; while a member is older than 0.3.0, its writes are \
+         executed all the same"
+    )]
     ResponseTooLarge,
     /// A standby cluster accepts only the changes of its source.
     #[error("this cluster is a standby of another one, and accepts only its changes")]

@@ -1,8 +1,10 @@
 //! Options of etcd's procedures: `--wal-dir` and `--force-new-cluster`.
 
 use crate::common::cluster::Cluster;
+use crate::common::signal;
 use crate::common::{driftless, eventually, failed, succeeded};
 use crate::members::copy;
+use rustix::process::Signal;
 use std::fs;
 use std::path::Path;
 
@@ -157,9 +159,16 @@ fn a_survivor_forces_a_new_cluster_beside_the_old_members() {
         cluster.expect_ready(name);
     }
     cluster.exec(&["put", "key", "in the old cluster"]);
+    // They are away during the recovery, which would otherwise be refused, and then return.
+    for name in ["n2", "n3"] {
+        signal(cluster.process(name).pid(), Signal::STOP);
+    }
     cluster.start("n1", "new", &all, FORCE);
     cluster.process("n1").expect("this member is now the only one");
     cluster.kill("n1");
+    for name in ["n2", "n3"] {
+        signal(cluster.process(name).pid(), Signal::CONT);
+    }
     cluster.start("n1", "new", &all, FORCE);
     cluster.expect_ready("n1");
     cluster.expect_removed("n2");

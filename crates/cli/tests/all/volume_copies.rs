@@ -135,6 +135,7 @@ fn the_member_with_the_newest_copy_stops_and_keeps_its_entries() {
     assert_eq!(cluster.process("n2").ended().code(), Some(2));
     assert_eq!(last_entry(&cluster, "n2"), before);
 
+    cluster.running.clear();
     let recovered = driftless(["recover", cluster.data_dir("n2").to_str().unwrap(), "--json"]);
     let recovered: serde_json::Value = serde_json::from_str(&succeeded(&recovered)).unwrap();
     let last = &recovered["last"];

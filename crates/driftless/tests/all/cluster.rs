@@ -269,24 +269,26 @@ async fn a_leader_whose_state_differs_refuses_requests_until_it_has_recovered() 
     let mut comparison = handle.watch_comparison();
     comparison.wait_for(|it| it.is_confirmed).await.unwrap();
 
-    // The state cannot be set aside, so it is not replaced.
-    let obstacle = cluster.directory_of(leader.0).join("corrupt.new");
-    std::fs::create_dir(&obstacle).unwrap();
-    handle.reader().lock().unwrap()[0] = "wrong".into();
+    // This text delays the replacement of the state.
+    handle.reader().lock().unwrap()[0] = "wrong, and held".into();
     comparison.wait_for(|it| it.differing.contains(&leader)).await.unwrap();
     assert!(handle.prometheus().contains("comparison_verdict{verdict=\"diverged\"} 1\n"));
     assert_eq!(handle.read_barrier(soon()).await, Err(RequestError::Corrupt));
     assert_eq!(handle.propose("no".into(), soon()).await.unwrap_err(), RequestError::Corrupt);
     let other = running[leader.0 as usize % 3].handle();
     other.propose("meanwhile".into(), soon()).await.unwrap();
-    assert_eq!(*handle.reader().lock().unwrap(), ["wrong"]);
+    assert_eq!(*handle.reader().lock().unwrap(), ["wrong, and held"]);
 
-    std::fs::remove_dir(&obstacle).unwrap();
+    let is_aside =
+        |file: &std::fs::DirEntry| file.file_name().to_string_lossy().starts_with("corrupt-");
+    let aside = driftless_harness::eventually_async("the state is set aside", async || {
+        std::fs::read_dir(cluster.directory_of(leader.0)).unwrap().flatten().find(is_aside)
+    })
+    .await;
+    handle.reader().lock().unwrap()[0] = "wrong".into();
     comparison.wait_for(|it| it.differing.is_empty()).await.unwrap();
     assert_eq!(contents(&handle).await, ["right", "meanwhile"]);
-    let files = std::fs::read_dir(cluster.directory_of(leader.0)).unwrap().flatten();
-    let mut aside = files.filter(|file| file.file_name().to_string_lossy().starts_with("corrupt-"));
-    assert!(std::fs::read(aside.next().unwrap().path()).unwrap().ends_with(b"wrong"));
+    assert!(std::fs::read(aside.path()).unwrap().ends_with(b"wrong, and held"));
     for node in running {
         node.stop().await;
     }

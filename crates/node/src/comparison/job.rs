@@ -111,7 +111,7 @@ impl ComparisonJob {
 
     /// Only the first and the latest of these files are kept, because a state machine with a bug may
     /// differ again and again. The files must leave room for the state that replaces this one, so the first of them
-    /// yields to the new one if space is short.
+    /// is deleted if space is short.
     fn write(&mut self, disk: &impl Disk) -> io::Result<String> {
         let mut names = disk.list("")?;
         names.retain(|name| name.starts_with(ASIDE_PREFIX));
@@ -128,6 +128,7 @@ impl ComparisonJob {
             let needed = piece_bytes + offset + piece_bytes;
             while available(disk)? < needed {
                 disk.remove(&first.take().ok_or(io::ErrorKind::StorageFull)?)?;
+                disk.sync_directory("")?;
             }
             file.write_at(&self.piece, offset)?;
             offset += piece_bytes;

@@ -89,7 +89,7 @@ impl HttpAccess {
         })
     }
 
-    /// Whether no stranger can have the DNS record of `name`, or the options name it.
+    /// Whether an attacker cannot control the DNS record of `name`, or the options name it.
     fn trusts_name(&self, name: &str) -> bool {
         let name = name.to_ascii_lowercase();
         let is_name = |other: &str| other.eq_ignore_ascii_case(&name);

@@ -181,7 +181,7 @@ fn a_lagging_member_saves_its_state_and_decides_no_dispute_with_a_copy() {
         let lines = dispute_with_a_lagging_member(seed);
         let find = |words: &str| lines.iter().position(|line| line.contains(words));
         let Some(undecided) = find("no majority agrees so far") else { continue };
-        let Some(copied) = find("loaded the snapshot").filter(|it| *it > undecided) else {
+        let Some(copied) = find("installed a snapshot").filter(|it| *it > undecided) else {
             continue;
         };
         disputes += 1;

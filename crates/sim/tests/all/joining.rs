@@ -57,9 +57,10 @@ fn a_member_joins_a_recovered_cluster_despite_full_disks_and_a_power_cut() {
             (full_at_us, Fault::FullDiskOfAll { for_us: 3_000_000, spare_bytes: 4_000 }),
             (cut_at_us, Fault::PowerCutOfAll { for_us: 100_000 }),
         ];
-        // The new member catches up slowly, and without a snapshot.
+        // The new member catches up slowly, and without a snapshot. With two clients, that ends within the time for a change.
         let scenario = Scenario {
             members: 3,
+            clients: 2,
             active_us: 8_000_000,
             election_timeout_us: 500_000,
             heartbeat_interval_us: 100_000,

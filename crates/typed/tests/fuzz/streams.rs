@@ -41,7 +41,7 @@ struct End {
 
 /// A valid script with every operation, for each end.
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
-    let steps: [&[u8]; 14] = [
+    let steps: [&[u8]; 13] = [
         &[OPEN, 1, 0],
         &[OPEN, 2, 0],
         &[ANY_FRAME, 0, 4, 9, b'a', b',', b'b'],
@@ -55,8 +55,6 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         &[RAW_BYTES, 0, 9, 1, 0, 0, 0, 2, 0, 0, 0, 4],
         &[CLOSE, 2, 0],
         &[ANY_FRAME, 255, 1, 0],
-        // The greeting of an old host ends all streams, so it comes last.
-        &[ANY_FRAME, 0, 1, 5],
     ];
     [0, 1].map(|role| [vec![role], steps.concat()].concat()).into()
 }

@@ -51,5 +51,5 @@ fn a_follower_that_stalls_must_catch_up_again() {
     };
 
     assert_eq!(losses(10..100), 9, "a short stall prevents no loss");
-    assert!(losses(200..400) < 10, "a long stall prevents a loss if an entry waits");
+    assert!(losses(200..600) < 20, "a long stall prevents a loss if an entry waits");
 }

@@ -184,7 +184,12 @@ async fn an_expired_certificate_is_in_the_verdict_and_the_metrics() {
         std::fs::write(&key_file, key.serialize_pem()).unwrap();
         let options =
             driftless::TlsOptions::mutual(&certificate_file, &key_file, &certificate_file);
-        let host = super::start(hosts.builder(1).tls(driftless::Tls::load(options).unwrap()));
+        let groups = driftless::Groups::new().bytes(.., |_, _| crate::support::Recorder::default());
+        let builder =
+            driftless::Builder::new(NodeId(1), "test", hosts.cluster.directory_of(1), groups);
+        let host = super::start(
+            builder.members(&hosts.cluster.addresses).tls(driftless::Tls::load(options).unwrap()),
+        );
 
         let health = host.health().await.unwrap();
         assert_eq!(health.to_string().contains("host 1 has an expired certificate"), year == 2000);

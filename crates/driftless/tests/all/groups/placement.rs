@@ -97,6 +97,8 @@ async fn rebalancing_is_refused_only_while_a_drain_runs() {
     }
     first.rebalance().await.unwrap_err();
     drain.await.unwrap();
+    assert_eq!(first.rebalance().await.unwrap().moves.len(), 0);
+    first.undrain(NodeId(2)).await.unwrap();
     assert_eq!(first.rebalance().await.unwrap().moves.len(), 2);
 }
 

@@ -47,6 +47,10 @@ impl StateMachine for Recorder {
     }
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
+        while self.commands.lock().unwrap().first().is_some_and(|first| first == "wrong, and held")
+        {
+            std::thread::sleep(std::time::Duration::from_millis(5));
+        }
         let mut all = Vec::new();
         snapshot.read_to_end(&mut all)?;
         let mut all = Bytes::from(all);

@@ -35,7 +35,9 @@ fn an_addition_that_is_answered_late_keeps_a_newer_address() {
             raft.membership().contains(NodeId(6)) && (!gets_reply || address(cluster, 6).is_some())
         });
         cluster.isolated.push(follower);
-        cluster.queue.retain(|(to, _)| *to != follower);
+        cluster
+            .queue
+            .retain(|(to, event)| *to != follower || !matches!(event, Event::Frame { .. }));
         cluster.unlink(follower);
         request(&mut cluster, leader, 2, with_address(&[], 6, "new"));
         cluster.assert_changed(leader, 2);
