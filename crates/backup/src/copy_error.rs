@@ -45,8 +45,8 @@ pub enum CopyError {
     /// The new cluster has data, and is no standby.
     #[error(
         "follow: the cluster in --endpoints has data (revision {revision}) and accepts writes\n\
-         If it was switched before, nothing is left to do. Otherwise start its members with empty \
-         data directories."
+         If it was switched with --block-source, nothing is left to do. Otherwise, also after a rehearsal, start its \
+         members with empty data directories."
     )]
     NotEmpty { revision: i64 },
     /// The source is behind the standby.

@@ -159,8 +159,12 @@ impl Backup {
         let token_key = self.store.reader().auth().token_key().map(|key| key.0);
         let restored = Some(RestoredState { revision: self.revision(), token_key });
         let path = target.directory().to_owned();
-        (PendingRenewal { keeps_revisions: !cluster.renews_revisions, restored, undone_at: None }
-            .write(&path))
+        (PendingRenewal {
+            keeps_revisions: !cluster.renews_revisions,
+            restored,
+            ..PendingRenewal::default()
+        }
+        .write(&path))
         .map_err(|error| BackupError::Write { path, error })?;
         target.restoring.continue_after(Position::ZERO, self.store.newest_version());
         self.write(own.id, cluster, target, checksum)?;

@@ -3,6 +3,7 @@
 use crate::BoxedFuture;
 use crate::copy_error::CopyError;
 use crate::superseding::supersedes;
+use driftless::internal::destination;
 use driftless::internal::install_backup;
 use driftless_api as pb;
 use driftless_api::client::{ClientChannel, MaintenanceClient};
@@ -92,9 +93,7 @@ pub(crate) async fn save_to(
     supersedes: fn(&Path, &Path) -> bool,
 ) -> Result<SavedSnapshot, CopyError> {
     let failed = |error| CopyError::WriteFile { path: path.to_owned(), error };
-    if path.is_dir() {
-        return Err(failed(io::Error::new(io::ErrorKind::IsADirectory, "it is a directory")));
-    }
+    let path = &destination(path).map_err(failed)?;
     let mut partial = path.as_os_str().to_owned();
     partial.push(".part");
     let partial = PathBuf::from(partial);

@@ -3,6 +3,7 @@
 use crate::snapshot_stream::SnapshotPlan;
 use crate::superseding::supersedes;
 use crate::{Backup, BackupError};
+use driftless::internal::destination;
 use driftless::internal::install_backup;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
@@ -14,6 +15,8 @@ impl Backup {
     /// Writes a snapshot file, which appears when it is complete. The same backup gives the same file.
     /// Returns the new name of a file that was in the way.
     pub fn export(&self, path: &Path) -> Result<Option<PathBuf>, BackupError> {
+        let path = &destination(path)
+            .map_err(|error| BackupError::Write { path: path.to_owned(), error })?;
         let mut partial = path.to_owned();
         partial.as_mut_os_string().push(".part");
         let _ = fs::remove_file(&partial);

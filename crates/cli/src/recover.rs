@@ -7,6 +7,7 @@ use clap::Args;
 use driftless::internal::check_cluster_is_lost;
 use driftless::{RecoverError, Recovered};
 use driftless_data_dir::data_dir::DataDir;
+use driftless_data_dir::data_dir::PendingRenewal;
 use serde_json::json;
 use std::path::PathBuf;
 
@@ -49,24 +50,33 @@ pub(crate) fn run(arguments: &RecoverArguments) -> Result<(), Failure> {
     let _owner = KeepOwner::of(&arguments.dir, None);
     DataDir::prepare_recovery(&arguments.dir, arguments.wal_dir.as_deref())
         .map_err(|refusal| Failure::new(format!("{shown}: nothing was changed: {refusal}")))?;
-    if !arguments.force {
-        check_cluster_is_lost(&arguments.dir, None, None).map_err(|error| match error {
+    let is_copy = !arguments.force
+        && check_cluster_is_lost(&arguments.dir, None, None).map_err(|error| match error {
             RecoverError::ClusterServes(_) => {
                 Failure::new(format!("{shown}: nothing was changed: {error}, or add --force"))
             }
             error => Failure::new(format!("nothing was changed: {error}")),
         })?;
-    }
 
-    let recovered = DataDir::recover(&arguments.dir, arguments.keep_revisions).map_err(
-        |error| match error {
-            RecoverError::Open { .. } => Failure::new(format!("nothing was changed: {error}")),
-            RecoverError::Write(_) => Failure::new(format!("{shown}: {error}")),
-            error => Failure::new(format!("{shown}: nothing was changed: {error}")),
-        },
-    )?;
+    let renewal = PendingRenewal {
+        keeps_revisions: arguments.keep_revisions,
+        is_copy,
+        ..PendingRenewal::default()
+    };
+    let recovered = DataDir::recover(&arguments.dir, renewal).map_err(|error| match error {
+        RecoverError::Open { .. } => Failure::new(format!("nothing was changed: {error}")),
+        RecoverError::Write(_) => Failure::new(format!("{shown}: {error}")),
+        error => Failure::new(format!("{shown}: nothing was changed: {error}")),
+    })?;
     if arguments.json {
         return print_json(&as_json(&recovered));
+    }
+    if is_copy {
+        return print(&format!(
+            "member {} in this copy is now the only member of a separate cluster. The original cluster still serves.\n\
+             Next: start it with the data in {shown}, and with other URLs for peers and clients than the original has.\n",
+            recovered.node_id
+        ));
     }
     print(&result_text(&recovered, &shown.to_string()))
 }

@@ -221,9 +221,10 @@ pub mod internal {
     pub use crate::storage::owner_of;
     #[cfg(feature = "tls")]
     pub use crate::storage::recover::check_cluster_is_lost;
+    pub use crate::storage::recover::has_moved;
     pub use crate::storage::restore::Restoring;
     pub use crate::storage::second_cluster::keep_cluster;
-    pub use crate::storage::whole_file::{install_backup, kept_notice, write_durably};
+    pub use crate::storage::whole_file::{destination, install_backup, kept_notice, write_durably};
     pub use crate::system::bind_unix;
     pub use driftless_node::FirstState;
     pub use driftless_node::Wait;

@@ -152,6 +152,7 @@ async fn serve_once(
         pending.write(&data_dir.files()).map_err(ServeError::System)?;
     }
     let renewal = PendingRenewal::read(&data_dir.files()).map_err(ServeError::System)?;
+    storage::check_copy(&config, &data_dir, renewal.as_ref())?;
 
     let mut store = Store::new();
     let metrics = Metrics::with_access_log(access_log.as_ref().map(AccessLog::sender));

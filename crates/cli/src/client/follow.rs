@@ -67,13 +67,13 @@ impl FollowArguments {
 
 pub(super) async fn follow(arguments: &FollowArguments) -> Result<(), Failure> {
     let (source, target) = (arguments.source()?, arguments.connection.cluster()?);
-    let report = |event| report(event, arguments.connection.json);
+    let report = |event| report(event, arguments.block_source, arguments.connection.json);
     let choice = if arguments.block_source { Switch::BlockSource } else { Switch::Rehearse };
     Ok(driftless_backup::follow(&source, &target, arguments.switch.then_some(choice), &report)
         .await?)
 }
 
-fn report(event: FollowEvent, json: bool) -> io::Result<()> {
+fn report(event: FollowEvent, blocks_source: bool, json: bool) -> io::Result<()> {
     let (object, text) = match event {
         FollowEvent::Loading { revision, keys } => (
             json!({ "state": "loading", "revision": revision, "keys": keys }),
@@ -108,7 +108,13 @@ fn report(event: FollowEvent, json: bool) -> io::Result<()> {
             json!({ "state": "switched", "revision": revision, "keys": keys }),
             format!(
                 "switched at revision {revision}: {keys} keys are equal, and the new cluster accepts \
-                 writes\nStart the clients with its addresses, and stop the source."
+                 writes\n{}",
+                if blocks_source {
+                    "Start the clients with its addresses, and stop the source."
+                } else {
+                    "This was a rehearsal: the source still accepts writes, and the new cluster does not get them. Start \
+                     its members with empty data directories before the real switch."
+                }
             ),
         ),
         FollowEvent::Warning(warning) => {

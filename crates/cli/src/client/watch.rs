@@ -54,6 +54,10 @@ pub(super) async fn watch(arguments: &WatchArguments) -> Result<(), Failure> {
     let mut revisions = Revisions::new(&cluster, &*what, watch);
     loop {
         let revision = revisions.next().await.map_err(|error| match error {
+            RevisionsError::Compacted { oldest } if oldest < arguments.rev => Failure::new(format!(
+                "{what}: revision {} is far in the future, and may belong to another history\nThe cluster is at revision {oldest}.",
+                arguments.rev
+            )),
             RevisionsError::Compacted { oldest } => Failure::new(format!(
                 "{what}: the revisions before {oldest} were compacted\nUse --rev {oldest} or later."
             )),

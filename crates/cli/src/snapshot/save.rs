@@ -20,7 +20,7 @@ Examples:
   driftless snapshot save backup.db
   driftless snapshot save backup.db --endpoints 10.0.0.1:2379")]
 pub(crate) struct SaveArguments {
-    /// The new file. An existing one is replaced
+    /// The new file. It replaces an older snapshot of this cluster, and any other file is kept as FILE.kept-N
     file: PathBuf,
     #[command(flatten)]
     connection: Connection,

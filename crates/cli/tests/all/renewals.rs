@@ -250,3 +250,55 @@ fn a_snapshot_replaces_only_an_older_one_of_its_history() {
     assert_eq!(std::fs::read(format!("{file}.kept-1")).unwrap(), backup);
     assert!(!is_kept(&cluster, 2));
 }
+
+#[test]
+fn a_recovered_copy_does_not_start_in_the_place_of_its_original() {
+    let mut cluster = Cluster::of_three();
+    cluster.stop("n3");
+    let original = cluster.data_dir("n3");
+    let copy = original.with_file_name("copy");
+    crate::members::copy(&original, &copy);
+    start(&mut cluster, &["n3"]);
+    assert!(succeeded(&driftless(["recover", copy.to_str().unwrap()])).contains("other URLs"));
+    let seen = put(&cluster, "later");
+
+    cluster.kill("n3");
+    std::fs::remove_dir_all(&original).unwrap();
+    std::fs::rename(&copy, &original).unwrap();
+    cluster.restart("n3", &[]);
+    cluster.process("n3").expect("would stop that cluster");
+    cluster.kill("n3");
+    assert_eq!(put(&cluster, "the majority serves"), seen + 1);
+
+    let elsewhere = format!("http://{}", driftless_harness::reserve_address());
+    cluster.restart(
+        "n3",
+        &["--initial-advertise-peer-urls", &elsewhere, "--listen-peer-urls", &elsewhere],
+    );
+    cluster.expect_ready("n3");
+}
+
+#[test]
+fn a_snapshot_is_saved_through_a_link_and_not_over_a_socket() {
+    let cluster = Cluster::of_one();
+    let [link, target, socket] =
+        ["link", "target", "socket"].map(|it| cluster.data_dir("n1").with_file_name(it));
+    let save = |path: &std::path::Path| {
+        driftless([
+            "snapshot",
+            "save",
+            path.to_str().unwrap(),
+            "--endpoints",
+            &cluster.endpoint("n1"),
+        ])
+    };
+
+    std::os::unix::fs::symlink("target", &link).unwrap();
+    for _ in 0..2 {
+        succeeded(&save(&link));
+        assert!(link.is_symlink() && target.is_file());
+    }
+
+    let _listener = std::os::unix::net::UnixListener::bind(&socket).unwrap();
+    assert!(failed(&save(&socket), 1).contains("not a regular file"));
+}

@@ -3,7 +3,7 @@
 use super::disk::{remove, sync};
 use super::{DataDir, checked};
 use crate::read_only::{has_founded_alone, identity_of};
-use driftless::internal::RealDisk;
+use driftless::internal::{RealDisk, has_moved};
 use driftless::{OpenError, RecoverError, Recovered, recover_by_force};
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -22,6 +22,9 @@ pub struct PendingRenewal {
     /// After an undo: the time until which clients may have used another history.
     #[serde(default)]
     pub undone_at: Option<SystemTime>,
+    /// Whether the recovered directory is a copy of a member of a cluster that serves.
+    #[serde(default)]
+    pub is_copy: bool,
 }
 
 /// The state with which all members of a restored cluster begin.
@@ -43,6 +46,13 @@ impl PendingRenewal {
     pub fn write(&self, files: &Path) -> io::Result<()> {
         checked::write(&files.join(RENEWAL), self)?;
         sync(files)
+    }
+
+    /// Whether a start of the directory `files` at the peer `address` would stop the cluster from which it was copied.
+    pub fn would_stop_original(&self, files: &Path, address: Option<&str>) -> bool {
+        let has_moved =
+            |address| identity_of(files).is_some_and(|identity| has_moved(&identity, address));
+        self.is_copy && !address.is_some_and(has_moved)
     }
 
     /// Removes the record durably.
@@ -85,7 +95,7 @@ pub(super) fn renew_after_undo(current: &Path, old: &Path, is_restored: bool) ->
 
 impl DataDir {
     /// Recovers the member in `directory` like [`recover_by_force`], and lets its next start renew the cluster.
-    pub fn recover(directory: &Path, keeps_revisions: bool) -> Result<Recovered, RecoverError> {
+    pub fn recover(directory: &Path, renewal: PendingRenewal) -> Result<Recovered, RecoverError> {
         let files = RealDisk::locate(directory);
         if !RealDisk::is_at(&files) {
             return Err(RecoverError::Open {
@@ -96,9 +106,7 @@ impl DataDir {
 
         // The record comes first, because a repeated recovery ends at once if it finds the member alone.
         let earlier = PendingRenewal::read(&files).unwrap_or(None);
-        PendingRenewal { keeps_revisions, ..PendingRenewal::default() }
-            .write(&files)
-            .map_err(RecoverError::Write)?;
+        renewal.write(&files).map_err(RecoverError::Write)?;
         let recovered = recover_by_force(directory);
         if let Err(RecoverError::Open { .. } | RecoverError::NoSurvivor(_)) = recovered {
             let undone =

@@ -31,8 +31,7 @@ enum Found {
     WithLeader,
 }
 
-/// The members that a recovery of the stopped member `identity` would end although they serve. There are none if the
-/// original of a copied directory still has its address, because a recovered member reaches no former member.
+/// The members that serve the cluster of the stopped member `identity`. If its directory is a copy, they can include itself.
 pub(crate) async fn serving_members(
     identity: &Identity,
     security: Option<Arc<dyn Security>>,
@@ -51,18 +50,22 @@ pub(crate) async fn serving_members(
             answers.iter().filter(|(_, found)| *found == wanted).map(|(id, _)| *id).collect()
         };
 
-        if !members(Found::Nothing).contains(&identity.node_id) {
-            return BTreeSet::new();
-        }
         let (serving, listening) = (members(Found::WithLeader), members(Found::Listener));
+        // The original of a copy may be cut off from the others.
+        let with_original = |mut found: BTreeSet<NodeId>| {
+            let has_original =
+                !found.is_empty() && !members(Found::Nothing).contains(&identity.node_id);
+            found.extend(has_original.then_some(identity.node_id));
+            found
+        };
         if serving.is_empty() && 2 * listening.len() > answers.len() {
-            return listening;
+            return with_original(listening);
         }
         if !serving.is_empty()
             || members(Found::WithoutLeader).is_empty()
             || deadline <= Instant::now()
         {
-            return serving;
+            return with_original(serving);
         }
         sleep(ASK_INTERVAL).await;
     }

@@ -4,6 +4,7 @@ use crate::cluster_id::GROUP;
 use crate::net::former_members::serving_members;
 use crate::net::security::Security;
 use crate::storage::disk::RealDisk;
+use driftless_node::log::Identity;
 use driftless_node::log::{Log, OpenError, Opened, Options};
 use driftless_node::raft::NodeId;
 use driftless_node::{NoSurvivor, Recovered, cluster_after_recovery, recovery};
@@ -51,19 +52,20 @@ pub enum RecoverError {
 ///
 /// The call first asks the other members, which can take some seconds. It is refused if they have a leader, or if a
 /// majority listens that cannot be asked, as with TLS. A copy of a member that still runs is not refused.
+/// Start it at another address: at that of its original, it would stop the other members.
 pub fn recover(directory: impl AsRef<Path>) -> Result<Recovered, RecoverError> {
     ask_former_members(directory.as_ref(), None, None)?;
     recover_by_force(directory)
 }
 
 /// Fails if a recovery of the member in `directory` would end a cluster that serves. `address` is the peer address at
-/// which the member will run, if that is known.
+/// which the member will run, if that is known. Returns whether the directory is a copy of a member of such a cluster.
 #[cfg(feature = "tls")]
 pub fn check_cluster_is_lost(
     directory: &Path,
     address: Option<&str>,
     tls: Option<&driftless_tls::Tls>,
-) -> Result<(), RecoverError> {
+) -> Result<bool, RecoverError> {
     ask_former_members(directory, address, tls.map(|tls| Arc::new(tls.clone()) as _))
 }
 
@@ -71,17 +73,15 @@ fn ask_former_members(
     directory: &Path,
     address: Option<&str>,
     security: Option<Arc<dyn Security>>,
-) -> Result<(), RecoverError> {
+) -> Result<bool, RecoverError> {
     let opening = |error| RecoverError::Open { directory: directory.to_owned(), error };
     if !RealDisk::is_at(directory) {
         return Err(opening(OpenError::NotFound));
     }
     let identity = Log::identity(&RealDisk::open(directory).map_err(opening)?).map_err(opening)?;
-    let stored = identity.cluster.addresses.get(&identity.node_id);
-    if let Some((new, old)) = address.zip(stored)
-        && !share_address(new.split(','), old.split(','))
-    {
-        return Ok(());
+    let own = identity.node_id;
+    if address.is_some_and(|address| has_moved(&identity, address)) {
+        return Ok(false);
     }
 
     // The caller may be a task of another runtime.
@@ -93,7 +93,17 @@ fn ask_former_members(
     };
     let serving: io::Result<_> = std::thread::spawn(ask).join().expect("it does not panic");
     let serving = serving.map_err(|error| opening(error.into()))?;
-    if serving.is_empty() { Ok(()) } else { Err(RecoverError::ClusterServes(serving)) }
+    // A recovered member reaches no former member, and these keep reaching the original of a copy.
+    if serving.is_empty() || serving.contains(&own) {
+        return Ok(serving.contains(&own));
+    }
+    Err(RecoverError::ClusterServes(serving))
+}
+
+/// Whether `address` is not the one at which the other members know the member `identity`.
+pub fn has_moved(identity: &Identity, address: &str) -> bool {
+    let stored = identity.cluster.addresses.get(&identity.node_id);
+    stored.is_some_and(|stored| !share_address(address.split(','), stored.split(',')))
 }
 
 /// Like [`recover`], but does not ask the other members. Those that still run stop when they reach this member.

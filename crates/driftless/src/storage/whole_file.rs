@@ -22,16 +22,7 @@ pub(crate) fn write_backup(
     write: impl FnOnce(&File) -> io::Result<()>,
     supersedes: impl FnOnce(&Path, &Path) -> bool,
 ) -> io::Result<Option<PathBuf>> {
-    let path = match path.symlink_metadata() {
-        Ok(_) if path.is_file() => path.canonicalize()?,
-        Ok(_) => {
-            return Err(io::Error::new(
-                ErrorKind::InvalidInput,
-                "it exists, and is not a regular file: choose another name",
-            ));
-        }
-        Err(_) => path.to_owned(),
-    };
+    let path = destination(path)?;
     let mut partial = path.as_os_str().to_owned();
     partial.push(format!(".{:08x}.partial", getrandom::u32()?));
     let file = private_file().create_new(true).open(&partial)?;
@@ -39,6 +30,27 @@ pub(crate) fn write_backup(
     written.and_then(|()| install_backup(partial.as_ref(), &path, supersedes)).inspect_err(|_| {
         let _ = fs::remove_file(&partial);
     })
+}
+
+/// The file that a write to `path` creates or replaces. A link leads to it, even if it does not exist yet. A device, a pipe
+/// or a directory is refused, because a rename would destroy it.
+pub fn destination(path: &Path) -> io::Result<PathBuf> {
+    match path.metadata() {
+        Ok(found) if found.is_file() => path.canonicalize(),
+        Ok(found) if found.is_dir() => Err(io::Error::new(
+            ErrorKind::IsADirectory,
+            "it is a directory, and not a regular file",
+        )),
+        Ok(_) => Err(io::Error::new(
+            ErrorKind::InvalidInput,
+            "it exists, and is not a regular file: choose another name",
+        )),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
+        Err(_) => match path.read_link() {
+            Ok(target) => destination(&path.with_file_name("").join(target)),
+            Err(_) => Ok(path.to_owned()),
+        },
+    }
 }
 
 /// Renames the durable file `new` to `path`. A file that is in the way is replaced only if it is empty, or if

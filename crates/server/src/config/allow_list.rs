@@ -30,7 +30,10 @@ impl AllowList {
     pub(crate) fn allows(&self, name: &str) -> bool {
         match self {
             Self::All => true,
-            Self::Only(names) => names.contains(name),
+            // An origin that is copied from the address bar ends in a slash.
+            Self::Only(names) => {
+                names.iter().any(|it| it.trim_end_matches('/').eq_ignore_ascii_case(name))
+            }
         }
     }
 }
@@ -44,6 +47,7 @@ mod tests {
         for list in ["", "*", " , ", "a,*"] {
             assert_eq!(AllowList::parse(list), AllowList::All, "{list:?}");
         }
+        assert!(AllowList::parse("https://Etcd.example/").allows("https://etcd.example"));
         let list = AllowList::parse("a, b");
         assert!(list.allows("a") && list.allows("b") && !list.allows("c") && !list.allows(""));
     }

@@ -6,6 +6,7 @@ use crate::error::ServeError;
 use crate::origin::advertised_peer_urls;
 use driftless::internal::check_cluster_is_lost;
 use driftless::{NoSurvivor, RecoverError, Recovered, StartError, Tls};
+use driftless_data_dir::data_dir::PendingRenewal;
 use driftless_data_dir::data_dir::{DataDir, LastStart, Refusal};
 use std::io;
 
@@ -79,7 +80,7 @@ pub(super) fn force_new_cluster(
         |error| ServeError::Start(StartError::Data { directory: config.data_dir.clone(), error });
     let record = |start| data_dir.set_last_start(start).map_err(|error| unusable(error.into()));
     record(LastStart::Recovering)?;
-    match DataDir::recover(&data_dir.files(), false) {
+    match DataDir::recover(&data_dir.files(), PendingRenewal::default()) {
         Ok(Recovered { last, removed, .. }) => {
             let removed: Vec<_> = removed.iter().map(|id| format!("{:x}", id.0)).collect();
             log::warn!(
@@ -97,4 +98,21 @@ pub(super) fn force_new_cluster(
             Err(ServeError::Config(ConfigError::Contradiction(text)))
         }
     }
+}
+
+/// A recovered copy must not take the address of its original, because the other members would find it there, and stop.
+pub(super) fn check_copy(
+    config: &MemberConfig,
+    data_dir: &DataDir,
+    renewal: Option<&PendingRenewal>,
+) -> Result<(), ServeError> {
+    let address = advertised_peer_urls(config);
+    if renewal.is_some_and(|it| it.would_stop_original(&data_dir.files(), address.as_deref())) {
+        return Err(ServeError::Config(ConfigError::Contradiction(format!(
+            "{} is a recovered copy of a member whose cluster was serving, and would stop that cluster: give it other \
+             --initial-advertise-peer-urls. If that cluster is lost, recover the directory of its best member instead",
+            config.data_dir.display()
+        ))));
+    }
+    Ok(())
 }

@@ -15,6 +15,12 @@ impl Takeover<'_> {
             }
             PeerEvent::Compared(id, is_equal) => {
                 self.compared.insert(id, true);
+                if is_equal == Some(false) {
+                    log::warn!(
+                        "this member and {} have different keys, so one of their disks may be damaged",
+                        self.name(id)
+                    );
+                }
                 if let Some(is_equal) = is_equal {
                     self.view.set_keys_equal(id, is_equal);
                 }
