@@ -136,6 +136,16 @@ impl Snapshot for std::io::Cursor<Vec<u8>> {
     }
 }
 
+/// See [`StateMachine::export`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ExportedState {
+    /// The position of its last batch. It is zero if no batch has followed a snapshot.
+    pub position: AppliedPosition,
+    /// The bytes for [`StateMachine::restore`].
+    pub content: std::fs::File,
+}
+
 /// Makes the batches of a state machine durable, on any thread: see [`StateMachine::sync_job`].
 pub type SyncJob = Box<dyn FnOnce() -> std::io::Result<()> + Send>;
 
@@ -368,6 +378,26 @@ pub trait StateMachine: Send + 'static {
     #[doc(hidden)]
     fn use_protocol(&mut self, protocol: u16) {
         let _ = protocol;
+    }
+
+    /// A trouble of this member that the verdict shows, although the member serves. It must not wait.
+    #[doc(hidden)]
+    fn warning(reader: &Self::Reader) -> Option<String>
+    where
+        Self: Sized,
+    {
+        let _ = reader;
+        None
+    }
+
+    /// The content of an export, if it is not that of a snapshot. This may take long.
+    #[doc(hidden)]
+    fn export(reader: &Self::Reader) -> std::io::Result<Option<ExportedState>>
+    where
+        Self: Sized,
+    {
+        let _ = reader;
+        Ok(None)
     }
 
     /// Lets the server's store keep its values out of its snapshots. It must return the same kind each time.

@@ -1,6 +1,7 @@
 //! The traits that an application implements.
 
 use crate::error::Result;
+use crate::program::Function;
 use crate::sql::Sql;
 use crate::sqlite::Sqlite;
 use driftless_typed::{AgreedTime, BackendEvents, BackendQueries, BackendTypes, CallError, Rules};
@@ -30,6 +31,11 @@ pub trait SqlApp: Sized + 'static {
     /// The fields that commands of an earlier version had, and that this version drops, such as `"Transfer.memo"`.
     const DROPPED_FIELDS: &[&str] = &[];
 
+    /// Further functions for statements. The schema cannot call them, so that other programs can open an export.
+    ///
+    /// Add a function together with a new entry of [`SCHEMA`](Self::SCHEMA), and never change its results.
+    const FUNCTIONS: &[Function] = &[];
+
     /// Applies a command. If it returns an error, its statements, timers and events have no effect. A panic stops every
     /// member at this entry of the log.
     fn apply(
@@ -37,6 +43,15 @@ pub trait SqlApp: Sized + 'static {
         command: Self::Command,
         context: &mut Context<'_, Self>,
     ) -> Result<Self::Reply>;
+
+    /// Whether the command with this reply has failed. Its statements, timers and events then have no effect, and the caller
+    /// still gets the reply. With `type Reply = Result<T, YourError>`, return `reply.is_err()`.
+    ///
+    /// Like `apply`, this function must keep its result for the commands of earlier versions.
+    fn is_failure(reply: &Self::Reply) -> bool {
+        let _ = reply;
+        false
+    }
 
     /// Refuses a command before it enters the log. The caller gets `CallError::Invalid`.
     fn check(command: &Self::Command) -> std::result::Result<(), String> {

@@ -2,7 +2,11 @@
 
 use crate::error::Result;
 use crate::files::{Files, remove, with_suffix};
+use crate::math;
+use crate::program::Program;
+use crate::reset::tables_with_largest_row_id;
 use crate::schema::{self, CREATE_OWN_TABLES};
+use crate::trouble::Trouble;
 use percent_encoding::{NON_ALPHANUMERIC, percent_encode};
 use rusqlite::{Connection, OpenFlags};
 use std::fs::File;
@@ -14,7 +18,7 @@ const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 const SYNC_EVERY_BYTES: u64 = 8 << 20;
 
 /// Checks a database from before the cluster, and changes nothing in its directory.
-pub(crate) fn check_existing(file: &Path, schema: &[&str]) -> Result<()> {
+pub(crate) fn check_existing(file: &Path, program: Program) -> Result<()> {
     let file = file.canonicalize()?;
     for journal in ["-wal", "-journal"].map(|suffix| with_suffix(&file, suffix)) {
         if journal.metadata().is_ok_and(|journal| journal.len() > 0) {
@@ -35,8 +39,15 @@ pub(crate) fn check_existing(file: &Path, schema: &[&str]) -> Result<()> {
         uri,
         OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI,
     )?;
-    let problem = schema::texts(&connection, "PRAGMA quick_check(1)")
-        .map(|mut it| it.pop().filter(|it| it != "ok"));
+    math::add(&connection)?;
+    // The full check also reads the indexes, which may need a collation or a function of another program.
+    let findings = match schema::texts(&connection, "PRAGMA integrity_check(1)") {
+        Err(error) if Trouble::of(&error).is_none() => {
+            schema::texts(&connection, "PRAGMA quick_check(1)")
+        }
+        findings => findings,
+    };
+    let problem = findings.map(|mut it| it.pop().filter(|it| it != "ok"));
     if let Some(problem) = problem.unwrap_or_else(|error| Some(error.to_string())) {
         return Err(format!("it is damaged or incomplete ({problem}): use another copy").into());
     }
@@ -46,16 +57,21 @@ pub(crate) fn check_existing(file: &Path, schema: &[&str]) -> Result<()> {
         )
         .into());
     }
-    check_schema(&connection, schema)
+    if let Some(table) = tables_with_largest_row_id(&connection)?.pop() {
+        let why =
+            "so each member would choose other IDs for further rows: change the ID of that row";
+        return Err(format!("its table {table} has the largest possible row ID, {why}").into());
+    }
+    check_schema(&connection, program)
 }
 
 /// A database without a history of migrations must have the newest schema of this program.
-fn check_schema(connection: &Connection, schema: &[&str]) -> Result<()> {
+fn check_schema(connection: &Connection, program: Program) -> Result<()> {
     if schema::has_own_tables(connection)? {
-        return Ok(schema::version_of(&schema::history(connection)?, schema).map(drop)?);
+        return Ok(schema::version_of(&schema::history(connection)?, program.schema).map(drop)?);
     }
     let (needed, found) =
-        (schema::rehearse(schema)?.own(schema::parts)?, schema::parts(connection)?);
+        (schema::rehearse(program)?.own(schema::parts)?, schema::parts(connection)?);
     // In this order, a table comes before its columns.
     match needed.difference(&found).last() {
         Some(part) => {
@@ -71,10 +87,10 @@ pub(crate) fn receive(
     files: &Files,
     snapshot: &mut dyn Read,
     emptied: &[u8],
-    schema: &[&str],
+    program: Program,
 ) -> Result<()> {
     let received = store(files, snapshot).and_then(|file| {
-        adopt(&files.received(), emptied, schema)?;
+        adopt(&files.received(), emptied, program)?;
         if files.is_real() {
             file.sync_all()?;
         }
@@ -105,13 +121,13 @@ fn store(files: &Files, snapshot: &mut dyn Read) -> Result<File> {
 }
 
 /// After a crash, the file is received again, so it needs no journal.
-fn adopt(file: &Path, emptied: &[u8], schema: &[&str]) -> Result<()> {
+fn adopt(file: &Path, emptied: &[u8], program: Program) -> Result<()> {
     let connection = Connection::open(file)?;
     connection.execute_batch("PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF; BEGIN")?;
-    check_schema(&connection, schema)?;
+    check_schema(&connection, program)?;
     if !schema::has_own_tables(&connection)? {
         connection.execute_batch(CREATE_OWN_TABLES)?;
-        for (version, text) in (0..).zip(schema) {
+        for (version, text) in (0..).zip(program.schema) {
             schema::record_migration(&connection, version, text)?;
         }
     }

@@ -1,6 +1,7 @@
 //! Decides which statements an application may prepare. The others would make the members differ, or separate a command
 //! from the position of its batch.
 
+use driftless_typed::Behaviour;
 use rusqlite::hooks::AuthAction::{
     AlterTable, Analyze, Attach, CreateIndex, CreateTable, CreateTempIndex, CreateTempTable,
     CreateTempTrigger, CreateTempView, CreateTrigger, CreateView, CreateVtable, Delete, Detach,
@@ -29,6 +30,9 @@ const IGNORED_PRAGMAS: &[&str] = &[
     "synchronous",
 ];
 
+/// These return an address or random bytes of the process.
+const VARYING_FUNCTIONS: &[&str] = &["fts3_tokenizer", "fts5_locale", "fts5_source_id"];
+
 /// The author of the statement that is running.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Author {
@@ -42,9 +46,12 @@ pub(crate) enum Author {
 /// Judges a part of a statement. The error tells the programmer why it is refused.
 pub(crate) fn judge(
     author: Author,
+    behaviour: Behaviour,
     context: &AuthContext<'_>,
 ) -> Result<Authorization, &'static str> {
     let is_migration = author == Author::Migration;
+    let is_new = behaviour == Behaviour::Release03;
+    let is_strict = is_new && !is_migration;
     match context.action {
         _ if author == Author::Library => Ok(Allow),
         Analyze { table_name } if is_own(table_name) => Ok(Ignore),
@@ -55,6 +62,16 @@ pub(crate) fn judge(
             if name.eq_ignore_ascii_case("dbstat") =>
         {
             Err("dbstat differs between the members")
+        }
+        Insert { table_name } | Update { table_name, .. } | Delete { table_name }
+            if is_strict && table_name.starts_with("sqlite_stat") =>
+        {
+            Err("only a restarted member would use these statistics: run ANALYZE")
+        }
+        // The result is NULL.
+        Read { table_name: "sqlite_master", column_name: "rootpage" } if is_strict => Ok(Ignore),
+        Function { function_name } if is_strict && VARYING_FUNCTIONS.contains(&function_name) => {
+            Err("the result of this function differs between the members")
         }
         Select
         | Read { .. }
@@ -82,6 +99,8 @@ pub(crate) fn judge(
                 () if is_in(DESCRIBING_PRAGMAS) => Ok(Allow),
                 () if is_in(PRAGMAS_OF_MODULES) && is_read && names_database => Ok(Allow),
                 () if is_in(STORED_PRAGMAS) && (is_read || is_migration) => Ok(Allow),
+                // `fts5vocab` reads it when it is first used.
+                () if is_new && is_in(&["encoding"]) && is_read => Ok(Allow),
                 // `ALTER TABLE` checks the rows with it.
                 () if is_migration && is_in(&["quick_check"]) => Ok(Allow),
                 () if is_migration && is_in(IGNORED_PRAGMAS) => Ok(Ignore),

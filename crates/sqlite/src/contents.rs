@@ -1,8 +1,8 @@
 //! The bytes by which members compare their databases: the schema, and the rows of each table in the order of their keys.
 //! The files themselves differ, because the members cut the log into different batches.
 
-use crate::schema::{OF_APPLICATION, texts};
-use crate::sql::Trouble;
+use crate::schema::OF_APPLICATION;
+use crate::trouble::{MachineFailure, Trouble};
 use crate::views::View;
 use driftless_machine::Snapshot;
 use rusqlite::types::ValueRef;
@@ -17,11 +17,16 @@ const PIECE_BYTES: usize = 256 << 10;
 /// The statements that read the rows. Of a full-text index, only the texts and their lengths are compared, because its
 /// segments may depend on the batches.
 const SELECT_EACH_TABLE: &str = "
-    SELECT format(iif(wr, 'SELECT * FROM \"%w\" NOT INDEXED', 'SELECT _rowid_, * FROM \"%w\" NOT INDEXED'), name)
+    SELECT name, format(iif(wr, 'SELECT * FROM \"%w\" NOT INDEXED', 'SELECT _rowid_, * FROM \"%w\" NOT INDEXED'), name)
     FROM pragma_table_list
     WHERE schema = 'main' AND name NOT GLOB '_driftless*' AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
         AND (type = 'table' OR type = 'shadow' AND (name GLOB '*_content' OR name GLOB '*_docsize' OR name GLOB '*_node'))
     ORDER BY name";
+
+/// Statements that read the stored columns of a table. SQLite allows 2,000 columns in a table, and no more in a result.
+const SELECT_STORED_COLUMNS: &str = "
+    SELECT format('SELECT %s%s FROM \"%w\" NOT INDEXED', iif(t.wr, '', '_rowid_, '), group_concat(format('\"%w\"', c.name) ORDER BY cid), ?1)
+    FROM pragma_table_list(?1) t, pragma_table_xinfo(?1) c WHERE hidden <> 2 GROUP BY cid / 1000 ORDER BY cid / 1000";
 
 /// A hash of the contents.
 pub(crate) fn fingerprint(connection: &Connection) -> Result<u64> {
@@ -38,27 +43,62 @@ fn encode(connection: &Connection, take: &mut dyn FnMut(Vec<u8>) -> bool) -> Res
     let schema = format!(
         "SELECT type, name, sql FROM sqlite_schema s WHERE {OF_APPLICATION} ORDER BY type, name"
     );
-    let mut piece = Vec::new();
-    for text in [schema].into_iter().chain(texts(connection, SELECT_EACH_TABLE)?) {
-        piece.extend(text.as_bytes());
-        let mut statement = connection.prepare(&text)?;
-        let columns = statement.column_count();
-        let mut rows = statement.query([])?;
-        while let Some(row) = rows.next()? {
-            for column in 0..columns {
-                put(row.get_ref(column)?, &mut piece);
+    let mut encoder = Encoder { connection, piece: Vec::new(), take, is_wanted: true };
+    encoder.put_rows(&schema)?;
+
+    let mut tables = connection.prepare(SELECT_EACH_TABLE)?;
+    let tables: Vec<(String, String)> =
+        tables.query_map([], |row| row.try_into())?.collect::<Result<_>>()?;
+    for (table, select_all) in tables {
+        match encoder.put_rows(&select_all) {
+            // A virtual column can fail for a row that is older than the column. It fails at that row on all members.
+            Err(error) if Trouble::of(&error).is_none() => {
+                let mut selects = connection.prepare(SELECT_STORED_COLUMNS)?;
+                for select in selects.query_map([table], |row| row.get::<_, String>(0))? {
+                    encoder.put_rows(&select?)?;
+                }
             }
-            if piece.len() >= PIECE_BYTES
-                && !take(std::mem::replace(&mut piece, Vec::with_capacity(2 * PIECE_BYTES)))
-            {
-                return Ok(());
-            }
+            result => result?,
         }
     }
+
     // An empty piece means the end.
-    piece.push(0);
-    take(piece);
+    encoder.piece.push(0);
+    encoder.pass_on();
     Ok(())
+}
+
+struct Encoder<'a> {
+    connection: &'a Connection,
+    piece: Vec<u8>,
+    take: &'a mut dyn FnMut(Vec<u8>) -> bool,
+    /// Whether `take` wants further pieces.
+    is_wanted: bool,
+}
+
+impl Encoder<'_> {
+    fn put_rows(&mut self, select: &str) -> Result<()> {
+        self.piece.extend(select.as_bytes());
+        let mut statement = self.connection.prepare(select)?;
+        let columns = statement.column_count();
+        let mut rows = statement.query([])?;
+        while self.is_wanted
+            && let Some(row) = rows.next()?
+        {
+            for column in 0..columns {
+                put(row.get_ref(column)?, &mut self.piece);
+            }
+            if self.piece.len() >= PIECE_BYTES {
+                self.pass_on();
+                self.piece.reserve(2 * PIECE_BYTES);
+            }
+        }
+        Ok(())
+    }
+
+    fn pass_on(&mut self) {
+        self.is_wanted = self.is_wanted && (self.take)(std::mem::take(&mut self.piece));
+    }
 }
 
 fn put(value: ValueRef<'_>, out: &mut Vec<u8>) {
@@ -118,7 +158,7 @@ fn read(view: View, requested: &mpsc::Receiver<()>, pieces: &mpsc::Sender<io::Re
     let end = match (encoded, view.sql().take_trouble()) {
         (Ok(()), _) => Ok(Vec::new()),
         // This member then differs from all others, and gets their state without a restart.
-        (Err(_), Some(Trouble::Damage(why))) => {
+        (Err(_), Some(Trouble::Machine(MachineFailure::Damage(why)))) => {
             log::error!("{} is damaged: {why}", view.files().database().display());
             take(RandomState::new().hash_one(why).to_le_bytes().into());
             Ok(Vec::new())

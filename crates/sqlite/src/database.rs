@@ -2,16 +2,19 @@
 
 use crate::app::{Context, SqlApp};
 use crate::contents::{self, Contents};
-use crate::files::{Durability, Files};
+use crate::files::{Aside, Durability, Files};
 use crate::pages::Pages;
+use crate::program::Program;
 use crate::sql::Sql;
 use crate::sqlite::{Role, Sqlite};
 use crate::test_disk::SimulatedDisk;
 use crate::wal::Frames;
 use crate::writer::{Writer, check};
-use crate::{arrivals, schema};
+use crate::{arrivals, export, schema};
 use driftless_machine::Snapshot;
-use driftless_typed::{Backend, Conditions, Database, InDatabase, Outcome, Syncer, VisitRow};
+use driftless_typed::{
+    Backend, Behaviour, Conditions, Database, ExportJob, InDatabase, Outcome, Syncer, VisitRow,
+};
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
@@ -25,8 +28,9 @@ impl<D: SqlApp> Sqlite<D> {
     fn reopen(&mut self, change: fn(&Files) -> std::io::Result<()>) -> Result<(), String> {
         let files = self.files()?.clone();
         self.role = Role::Closed(Sql::closed());
-        let opened =
-            change(&files).map_err(Into::into).and_then(|()| Writer::open(&files, D::SCHEMA));
+        let opened = change(&files)
+            .map_err(Into::into)
+            .and_then(|()| Writer::open(&files, Program::of::<D>()));
         let writer = opened.map_err(|error| format!("{}: {error}", files.database().display()))?;
         self.role = Role::Writer(Box::new(writer));
         Ok(())
@@ -42,7 +46,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
     }
 
     fn open(&mut self, directory: Option<&Path>) -> Result<Option<Syncer>, String> {
-        schema::rehearse(D::SCHEMA)?;
+        schema::rehearse(Program::of::<D>())?;
         if self.files.is_none() {
             let files =
                 directory.map_or_else(|| Files::temporary(Durability::None), Files::in_directory);
@@ -56,7 +60,11 @@ impl<D: SqlApp> Database for Sqlite<D> {
     }
 
     fn clear(&mut self) -> Result<(), String> {
-        self.reopen(Files::remove_database)
+        self.reopen(|files| {
+            let aside = files.set_aside(Aside::WithoutPosition)?;
+            log::warn!("the database has no position in the log, and is in {} until a snapshot replaces it", aside.display());
+            Ok(())
+        })
     }
 
     fn mark_as_damaged(&self) {
@@ -83,8 +91,12 @@ impl<D: SqlApp> Database for Sqlite<D> {
         self.version.is_some()
     }
 
-    fn begin(&mut self) -> Result<(), String> {
-        self.writer_mut()?.begin()
+    fn begin(&mut self, behaviour: Behaviour) -> Result<(), String> {
+        self.writer_mut()?.begin(behaviour)
+    }
+
+    fn is_failure(reply: &D::Reply) -> bool {
+        D::is_failure(reply)
     }
 
     fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), String> {
@@ -97,8 +109,11 @@ impl<D: SqlApp> Database for Sqlite<D> {
         context: &mut Context<'_, D>,
         conditions: Conditions,
     ) -> Result<Outcome<Self>, String> {
-        let outcome =
-            self.writer_mut()?.execute(conditions, |sql| D::apply(sql, command, context))?;
+        let outcome = self.writer_mut()?.execute(
+            conditions,
+            |sql| D::apply(sql, command, context),
+            D::is_failure,
+        )?;
         if let (Err(why), Some(_)) = (&outcome, context.timer()) {
             log::warn!("the command of a timer has failed, and has no effect: {why}");
         }
@@ -113,8 +128,19 @@ impl<D: SqlApp> Database for Sqlite<D> {
         self.writer_mut()?.commit()
     }
 
-    fn abort(&mut self) -> bool {
-        self.writer_mut().is_ok_and(Writer::abort)
+    fn abort(&mut self, why: String) -> Result<(), String> {
+        self.writer_mut()?.abort(why)
+    }
+
+    fn bytes(&self) -> Result<u64, String> {
+        let size = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
+        self.own(|connection| connection.query_row(size, [], |row| row.get(0)))
+            .map_err(|error| error.to_string())
+    }
+
+    fn export(&self) -> Result<ExportJob, String> {
+        let view = self.frozen_view()?;
+        Ok(Box::new(move |key| export::write(view, key).map_err(|error| error.to_string())))
     }
 
     /// If no further connection can be opened, the writer's own serves the read.
@@ -144,7 +170,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
     }
 
     fn receive(&self, snapshot: &mut dyn Read, emptied: &[u8]) -> Result<(), String> {
-        arrivals::receive(self.files()?, snapshot, emptied, D::SCHEMA)
+        arrivals::receive(self.files()?, snapshot, emptied, Program::of::<D>())
             .map_err(|error| format!("the snapshot cannot become the database: {error}"))
     }
 
@@ -153,6 +179,6 @@ impl<D: SqlApp> Database for Sqlite<D> {
     }
 
     fn check_file(file: &Path) -> Result<(), String> {
-        arrivals::check_existing(file, D::SCHEMA).map_err(|error| error.to_string())
+        arrivals::check_existing(file, Program::of::<D>()).map_err(|error| error.to_string())
     }
 }

@@ -15,7 +15,16 @@ const DATABASE: &str = "database.sqlite";
 const RECEIVED: &str = "received.sqlite";
 /// An empty file. It says that the database must be set aside at the next start.
 const DAMAGE_MARK: &str = "is-damaged";
-const SET_ASIDE: &str = "damaged.sqlite";
+/// Begins the names of the copies for exports.
+pub(crate) const EXPORT_PREFIX: &str = "export-";
+
+/// Why a database is set aside. It may have the only copy of some rows.
+#[derive(Clone, Copy)]
+pub(crate) enum Aside {
+    Damaged,
+    /// It has no position in the log, as after a crash during the installation of a snapshot.
+    WithoutPosition,
+}
 
 /// SQLite undoes a large command, and sorts many rows, with temporary files. A read-only container has no place for them.
 static HAS_TEMPORARY_FILES: LazyLock<bool> = LazyLock::new(|| {
@@ -92,9 +101,7 @@ impl Files {
             "synchronous",
             if self.is_real() { "NORMAL" } else { "OFF" },
         )?;
-        if !*HAS_TEMPORARY_FILES {
-            connection.pragma_update(None, "temp_store", "MEMORY")?;
-        }
+        use_only_memory(&connection, false)?;
         Ok(connection)
     }
 
@@ -130,9 +137,28 @@ impl Files {
         self.directory.join(DAMAGE_MARK).exists()
     }
 
-    /// Keeps the closed database under another name, which it returns. It may be the only copy of some rows.
-    pub(crate) fn set_aside(&self) -> io::Result<PathBuf> {
-        let aside = self.directory.join(SET_ASIDE);
+    /// The name of a database that is set aside. They are counted from 1.
+    fn aside(&self, why: Aside, number: u32) -> PathBuf {
+        let stem = match why {
+            Aside::Damaged => "damaged",
+            Aside::WithoutPosition => "without-position",
+        };
+        self.directory.join(if number == 1 {
+            format!("{stem}.sqlite")
+        } else {
+            format!("{stem}-{number}.sqlite")
+        })
+    }
+
+    fn count_aside(&self, why: Aside) -> u32 {
+        (1..u32::MAX).take_while(|number| self.aside(why, *number).exists()).count() as u32
+    }
+
+    /// Keeps the closed database under another name, which it returns.
+    pub(crate) fn set_aside(&self, why: Aside) -> io::Result<PathBuf> {
+        // After a crash between the two renames, the WAL belongs to the last database.
+        let number = self.count_aside(why) + u32::from(self.database().exists());
+        let aside = self.aside(why, number.max(1));
         if self.database().exists() {
             remove(&with_suffix(&aside, "-wal"))?;
             fs::rename(self.database(), &aside)?;
@@ -143,8 +169,30 @@ impl Files {
         self.remove_database().map(|()| aside)
     }
 
+    /// Removes the databases that were set aside, after a copy has replaced them. The first damaged one stays as evidence.
+    fn remove_aside(&self) -> io::Result<()> {
+        for (why, first) in [(Aside::Damaged, 2), (Aside::WithoutPosition, 1)] {
+            for number in (first..=self.count_aside(why)).rev() {
+                remove(&with_suffix(&self.aside(why, number), "-wal"))?;
+                remove(&self.aside(why, number))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes the unfinished copies of an earlier process.
+    pub(crate) fn remove_leftovers(&self) -> io::Result<()> {
+        for entry in fs::read_dir(&self.directory)? {
+            let name = entry?.file_name();
+            if name == RECEIVED || name.as_encoded_bytes().starts_with(EXPORT_PREFIX.as_bytes()) {
+                remove(&self.directory.join(name))?;
+            }
+        }
+        Ok(())
+    }
+
     /// Removes the closed database. It goes first, because it may be inconsistent without its WAL.
-    pub(crate) fn remove_database(&self) -> io::Result<()> {
+    fn remove_database(&self) -> io::Result<()> {
         remove(&self.database())?;
         self.sync_names()?;
         remove(&self.wal())?;
@@ -160,12 +208,20 @@ impl Files {
     pub(crate) fn install(&self) -> io::Result<()> {
         self.remove_database()?;
         fs::rename(self.received(), self.database())?;
-        self.sync_names()
+        self.sync_names()?;
+        self.remove_aside()
     }
 
     fn sync_names(&self) -> io::Result<()> {
         if self.is_real() { sync_directory(&self.directory) } else { Ok(()) }
     }
+}
+
+/// Decides whether a connection writes to no disk before its commit. It must not be in a transaction.
+pub(crate) fn use_only_memory(connection: &Connection, only_memory: bool) -> rusqlite::Result<()> {
+    let has_files = *HAS_TEMPORARY_FILES && !only_memory;
+    connection.pragma_update(None, "temp_store", if has_files { "DEFAULT" } else { "MEMORY" })?;
+    connection.pragma_update(None, "cache_spill", if only_memory { "OFF" } else { "ON" })
 }
 
 pub(crate) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {

@@ -1,7 +1,7 @@
 //! Gives the space of the WAL and of deleted rows back while the disk is nearly full. Otherwise the member would refuse
-//! commands for ever. On other disks, SQLite reuses that space, which is faster.
+//! commands for ever. On other disks, SQLite reuses that space, which is faster, unless a command asks for it.
 
-use crate::files::Files;
+use crate::files::{Durability, Files};
 use crate::sql::Sql;
 use crate::wal::note_failure;
 use rusqlite::{Connection, Result};
@@ -11,6 +11,8 @@ use std::time::Duration;
 const FREE_BYTES_MIN: u64 = 512 << 20;
 /// Smaller amounts are not worth their syncs. It is also the most that one step writes to the WAL.
 const STEP_BYTES: u64 = 4 << 20;
+/// The most that one batch gives back on request.
+const REQUESTED_STEP_BYTES: u64 = 64 << 20;
 /// The default of `rusqlite`.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -28,6 +30,32 @@ pub(crate) fn give_space_back(writer: &Sql, files: &Files) {
         connection.busy_timeout(BUSY_TIMEOUT).and(shrunk)
     });
     note_failure(files, writer.take_trouble());
+}
+
+/// Gives back some free pages, because a command has asked for that. Returns whether further ones remain.
+pub(crate) fn return_free_pages(writer: &Sql, files: &Files) -> bool {
+    let remain = writer.own(|connection| {
+        let number =
+            |pragma| connection.pragma_query_value(None, pragma, |row| row.get::<_, u64>(0));
+        connection.pragma(
+            None,
+            "incremental_vacuum",
+            REQUESTED_STEP_BYTES / number("page_size")?,
+            |_| Ok(()),
+        )?;
+        if number("auto_vacuum")? > 0 && number("freelist_count")? > 0 {
+            return Ok(true);
+        }
+        // Only a checkpoint shortens the file. A simulated disk has none.
+        if matches!(files.durability, Durability::Simulated(_)) {
+            return Ok(false);
+        }
+        connection.busy_timeout(Duration::ZERO)?;
+        let is_busy = connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |row| row.get(0));
+        connection.busy_timeout(BUSY_TIMEOUT).and(is_busy)
+    });
+    note_failure(files, writer.take_trouble());
+    remain.unwrap_or(false)
 }
 
 fn shrink(connection: &Connection, wal_bytes: u64) -> Result<()> {

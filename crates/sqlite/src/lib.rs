@@ -37,14 +37,15 @@
 
 // | file | job |
 // |---|---|
-// | `app.rs` | the traits of an application |
-// | `sql.rs` | its statements, and the failures of the machine that they meet |
-// | `authorizer.rs`, `functions.rs` | keep these statements deterministic |
+// | `app.rs`, `program.rs` | the traits of an application, and its SQL functions |
+// | `sql.rs`, `trouble.rs` | its statements, and the errors of the data and of the machine that they meet |
+// | `authorizer.rs`, `functions.rs`, `math.rs`, `special.rs` | keep these statements deterministic |
+// | `reset.rs`, `deferred.rs` | keep them independent of the start of a member, and of its batches |
 // | `sqlite.rs`, `database.rs` | the state, and its boundary to `driftless-typed` |
 // | `writer.rs`, `views.rs` | the transactions of batches, and those of reads |
 // | `schema.rs` | migrations |
 // | `files.rs`, `wal.rs`, `full_disk.rs` | the files of a member, their syncs and their size |
-// | `pages.rs`, `contents.rs` | a copy of the database, and the bytes by which members compare it |
+// | `pages.rs`, `export.rs`, `contents.rs` | copies of the database for members and for operators, and the bytes by which members compare it |
 // | `arrivals.rs` | a database from another member, or from before the cluster |
 // | `test_disk.rs` | power cuts in a simulation |
 
@@ -55,21 +56,31 @@ mod arrivals;
 mod authorizer;
 mod contents;
 mod database;
+mod deferred;
 mod error;
+mod export;
 mod files;
 mod full_disk;
 mod functions;
+mod math;
 mod pages;
+mod program;
+#[cfg(test)]
+mod reopening_tests;
+mod reset;
 mod schema;
+mod special;
 mod sql;
 mod sqlite;
 mod test_disk;
+mod trouble;
 mod views;
 mod wal;
 mod writer;
 
 pub use app::{Context, SqlApp, SqlEvents, SqlQueries};
 pub use error::{Error, Result};
+pub use program::Function;
 pub use rusqlite;
 pub use sql::Sql;
 pub use sqlite::Sqlite;

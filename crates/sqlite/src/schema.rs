@@ -2,8 +2,11 @@
 
 use crate::authorizer::Author;
 use crate::functions::{Inputs, refuse_current_time};
-use crate::sql::{Sql, Trouble};
-use driftless_typed::{Conditions, next_random};
+use crate::program::{Program, is_call_in_schema};
+use crate::reset::{numbered_columns, rename_random_columns, reset};
+use crate::sql::Sql;
+use crate::trouble::Trouble;
+use driftless_typed::{Behaviour, Conditions, next_random};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
 use rusqlite::{Connection, OptionalExtension, Result};
 use std::collections::BTreeSet;
@@ -54,35 +57,48 @@ pub(crate) fn version_of(history: &[String], schema: &[&str]) -> Result<Option<u
     Ok(version.map(|version| version as u32))
 }
 
-/// Runs the entries of `schema` that the database lacks, up to `version`.
+/// Runs the entries of the schema that the database lacks, up to `version`.
 pub(crate) fn migrate(
     sql: &mut Sql,
-    schema: &[&str],
+    program: Program,
     version: u32,
     mut conditions: Conditions,
 ) -> Result<(), String> {
     for next in sql.version.map_or(0, |done| done + 1)..=version {
         conditions.seed = next_random(&mut conditions.seed);
-        run_migration(sql, next, schema[next as usize], conditions).map_err(|why| {
-            format!("entry {next} of `SCHEMA` has failed ({why}), and has changed nothing: correct it, and start the member again")
-        })?;
+        run_migration(sql, program, next, conditions)
+            .map_err(|why| failed_migration(next, &why.to_string()))?;
         sql.version = Some(next);
     }
     Ok(())
 }
 
+pub(crate) fn failed_migration(version: u32, why: &str) -> String {
+    let hint = if is_call_in_schema(why) {
+        "; only statements can call the functions of `FUNCTIONS`"
+    } else {
+        ""
+    };
+    format!(
+        "entry {version} of `SCHEMA` has failed ({why}{hint}), and has changed nothing: correct it, and start the member again"
+    )
+}
+
 /// Foreign keys are checked only at the end. Otherwise, replacing a table would delete the rows that refer to it.
 fn run_migration(
     sql: &Sql,
+    program: Program,
     version: u32,
-    text: &str,
     conditions: Conditions,
 ) -> crate::error::Result<()> {
+    let text = program.schema[version as usize];
+    sql.add_functions(program, version)?;
     sql.own(|connection| record_migration(connection, version, text))?;
     if text.trim().is_empty() {
         return Ok(());
     }
 
+    let numbered = sql.own(numbered_columns)?;
     // The migration may drop or create such an index, so it is judged at its end.
     *sql.inputs.lock() = Inputs::default();
     sql.own(|connection| connection.set_db_config(SQLITE_DBCONFIG_ENABLE_FKEY, false))?;
@@ -91,6 +107,10 @@ fn run_migration(
     });
     sql.own(|connection| connection.set_db_config(SQLITE_DBCONFIG_ENABLE_FKEY, true))?;
     migrated?;
+    if sql.behaviour() == Behaviour::Release03 {
+        sql.own(|connection| rename_random_columns(connection, &numbered, text))?;
+        sql.own(reset)?;
+    }
 
     let in_schema = sql.own(functions_in_schema)?;
     let inputs = sql.inputs.lock();
@@ -105,13 +125,21 @@ fn run_migration(
 }
 
 /// A database in memory with the whole schema. So a member with a wrong migration never reports its version.
-pub(crate) fn rehearse(schema: &[&str]) -> Result<Sql, String> {
-    let create = || {
+pub(crate) fn rehearse(program: Program) -> Result<Sql, String> {
+    let create = || -> crate::error::Result<Sql> {
         let sql = Sql::writing(Connection::open_in_memory()?)?;
-        sql.own(|connection| connection.execute_batch(CREATE_OWN_TABLES)).map(|()| sql)
+        sql.use_release_03()?;
+        sql.own(|connection| connection.execute_batch(CREATE_OWN_TABLES))?;
+        sql.own(|connection| Ok(program.check_functions(connection)))??;
+        Ok(sql)
     };
     let mut sql = create().map_err(|error| error.to_string())?;
-    migrate(&mut sql, schema, schema.len() as u32 - 1, Conditions::default())?;
+
+    for version in 0..=program.version() {
+        migrate(&mut sql, program, version, Conditions::default())?;
+        sql.own(|connection| program.check_calls_in_schema(connection))
+            .map_err(|error| failed_migration(version, &error.to_string()))?;
+    }
     Ok(sql)
 }
 
@@ -123,14 +151,6 @@ pub(crate) fn broken_reference(
     let statement = "/* own */ SELECT format('FOREIGN KEY constraint failed: a row of %s refers to no row of %s', \
                      \"table\", parent) FROM pragma_foreign_key_check(?)";
     connection.prepare_cached(statement)?.query_row([table], |row| row.get(0)).optional()
-}
-
-/// The tables that may have a foreign key that SQLite checks only at the commit.
-pub(crate) fn tables_with_deferred_keys(connection: &Connection) -> Result<Vec<String>> {
-    texts(
-        connection,
-        "SELECT name FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%INITIALLY%DEFERRED%'",
-    )
 }
 
 /// The functions that indexes and generated columns call. SQLite compiles these calls, and those of `CHECK`, to an

@@ -2,16 +2,23 @@
 //! met, so that none of them can become a reply.
 
 use crate::authorizer::{Author, judge};
+use crate::deferred::DeferredKeys;
 use crate::functions::{self, Inputs};
-use driftless_typed::Conditions;
+use crate::math;
+use crate::program::Program;
+use crate::special::{Special, Upkeep};
+use crate::trouble::{DataError, IndexCheck, MachineFailure, Trouble, UnclearError};
+use driftless_typed::{Behaviour, Conditions, is_interrupted};
 use parking_lot::{Mutex, ReentrantMutex};
 use rusqlite::config::DbConfig;
 use rusqlite::hooks::{Action, AuthContext, Authorization};
-use rusqlite::{CachedStatement, Connection, Error, ErrorCode, Params, Result, Row, ffi};
+use rusqlite::{Connection, Error, ErrorCode, Params, Result, Row, Statement, ffi};
 use std::fmt;
 use std::sync::Arc;
 
 const CACHED_STATEMENTS: usize = 256;
+/// A read looks for its interrupt after this many instructions of SQLite.
+pub(crate) const INSTRUCTIONS_PER_LOOK: i32 = 1000;
 
 /// Runs statements on the database: within the transaction of a command, or on one state for a read.
 ///
@@ -22,7 +29,8 @@ pub struct Sql {
     /// `None` until the member has opened its database.
     connection: Option<ReentrantMutex<Connection>>,
     /// It is shared with the hooks of the connection.
-    watch: Arc<Mutex<Watch>>,
+    pub(crate) watch: Arc<Mutex<Watch>>,
+    index_check: Mutex<IndexCheck>,
     pub(crate) inputs: Arc<Mutex<Inputs>>,
     /// The version of the schema; `None` before the first migration.
     pub(crate) version: Option<u32>,
@@ -31,27 +39,20 @@ pub struct Sql {
 }
 
 #[derive(Default)]
-struct Watch {
+pub(crate) struct Watch {
     author: Author,
-    /// Why the authorizer has refused the statement that is being prepared.
+    behaviour: Behaviour,
+    /// The connection has the functions of all earlier versions of the program.
+    next_function_version: u32,
+    /// Why the authorizer has last refused a statement, which may be that of a virtual table.
     refusal: Option<&'static str>,
     trouble: Option<Trouble>,
-    /// SQLite chooses further row IDs of that table at random.
+    /// SQLite chooses further row IDs of these tables at random.
+    pub(crate) tables_with_largest_row_id: Vec<String>,
+    /// Whether a table has got that ID, or a further one.
     has_used_largest_row_id: bool,
-}
-
-/// Why the transaction or the read cannot continue.
-#[derive(Clone, Debug)]
-pub(crate) enum Trouble {
-    /// A conflict has undone the whole transaction, as it does on all members. This is its message.
-    RolledBack(String),
-    /// The program expects a schema that the members have not agreed on yet.
-    OldSchema(String),
-    FullDisk,
-    Damage(String),
-    /// An index does not fit its table. Either the disk or the application has caused that.
-    WrongIndex(String),
-    Other(String),
+    pub(crate) deferred_keys: DeferredKeys,
+    pub(crate) upkeep: Upkeep,
 }
 
 impl Sql {
@@ -92,49 +93,105 @@ impl Sql {
         self.version.unwrap_or(0)
     }
 
-    fn run<T>(
-        &self,
-        text: &str,
-        run: impl FnOnce(&mut CachedStatement<'_>) -> Result<T>,
-    ) -> Result<T> {
+    fn run<T>(&self, text: &str, run: impl FnOnce(&mut Statement<'_>) -> Result<T>) -> Result<T> {
         let connection = self.connection()?.lock();
-        let may_write = match &*self.watch.lock() {
-            Watch { trouble: Some(trouble), .. } => return Err(refused(trouble)),
-            Watch { author, .. } => *author == Author::Command,
-        };
+        let mut watch = self.watch.lock();
+        if let Some(trouble) = &watch.trouble {
+            return Err(refused(trouble));
+        }
+        if is_interrupted() {
+            return Err(Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_INTERRUPT), None));
+        }
+        let may_write = watch.author == Author::Command;
+        let has_special = may_write && watch.behaviour == Behaviour::Release03;
+        watch.deferred_keys.begin_statement();
+        drop(watch);
+
+        if has_special && let Some(special) = Special::of(text) {
+            self.run_special(&connection, special, text).map_err(|error| self.note(error))?;
+            return self.run("SELECT 1 WHERE 0", run);
+        }
 
         let mut is_prepared = false;
         let result = connection.prepare_cached(text).and_then(|mut statement| {
             is_prepared = true;
+            self.watch.lock().deferred_keys.run_statement(&connection, text);
             if may_write || statement.readonly() {
                 run(&mut statement)
             } else {
                 Err(refused("a query cannot write: use a command"))
             }
         });
-
         result.map_err(|error| {
-            let lacks_column =
-                matches!(error, Error::InvalidColumnIndex(_) | Error::InvalidColumnName(_));
-            let error = self.note(error);
-            let is_refused =
-                error.sqlite_error_code() == Some(ErrorCode::AuthorizationForStatementDenied);
-            if may_write && connection.is_autocommit() {
-                self.remember(Trouble::RolledBack(error.to_string()));
-            } else if may_write
-                && self.has_old_schema
-                && (lacks_column || !is_prepared && !is_refused)
-            {
-                // The members that run the previous program may succeed.
-                self.remember(Trouble::OldSchema(error.to_string()));
+            if may_write {
+                self.note_in_command(&connection, error, is_prepared)
+            } else {
+                self.note_in_read(error)
             }
-            error
         })
     }
 
+    fn run_special(&self, connection: &Connection, special: Special, text: &str) -> Result<()> {
+        match special {
+            Special::Analyze => {
+                self.watch.lock().upkeep.has_analyzed = true;
+                let _turn = Turn::begin(self, Author::Migration);
+                connection.execute(text, [])?;
+            }
+            Special::ReturnFreePages => self.watch.lock().upkeep.returns_free_pages = true,
+            Special::Refused(why) => return Err(refused(why)),
+        }
+        Ok(())
+    }
+
+    fn note_in_command(&self, connection: &Connection, error: Error, is_prepared: bool) -> Error {
+        let lacks_column =
+            matches!(error, Error::InvalidColumnIndex(_) | Error::InvalidColumnName(_));
+        let error = self.note(error);
+        if connection.is_autocommit() {
+            // A conflict has undone the whole transaction.
+            self.remember(Trouble::Data(DataError(error.to_string())));
+        } else if self.has_old_schema && (lacks_column || !is_prepared && !is_refusal(&error)) {
+            // The members that run the previous program may succeed.
+            self.remember(Trouble::Machine(MachineFailure::OldSchema(error.to_string())));
+        }
+        error
+    }
+
+    fn note_in_read(&self, error: Error) -> Error {
+        let Some(Trouble::Unclear(UnclearError::VirtualTable(why))) = Trouble::of(&error) else {
+            return self.note(error);
+        };
+        match self.judge_index_error(&why) {
+            Ok(DataError(why)) => {
+                Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_ERROR), Some(why))
+            }
+            // The interrupt may have caused the error, or ended the check.
+            Err(_) if is_interrupted() => error,
+            Err(trouble) => {
+                self.remember(trouble);
+                error
+            }
+        }
+    }
+
+    /// Finds out whether the rows or the machine have caused the error `why` of a virtual table.
+    pub(crate) fn judge_index_error(&self, why: &str) -> Result<DataError, Trouble> {
+        let found = self.connection().and_then(|connection| {
+            let file = connection.lock().path().unwrap_or_default().to_owned();
+            self.index_check.lock().find_damage(&file)
+        });
+        match found {
+            Ok(None) => Ok(DataError::of_index(why)),
+            Ok(Some(damage)) => Err(Trouble::Machine(MachineFailure::Damage(damage))),
+            Err(error) => Err(Trouble::of(&error)
+                .unwrap_or(Trouble::Machine(MachineFailure::Other(error.to_string())))),
+        }
+    }
+
     pub(crate) fn closed() -> Self {
-        let (watch, inputs) = Default::default();
-        Self { connection: None, watch, inputs, version: None, has_old_schema: false }
+        let (watch, index_check, inputs) = Default::default();
+        Self { connection: None, watch, index_check, inputs, version: None, has_old_schema: false }
     }
 
     /// Wraps a connection for reads.
@@ -142,9 +199,11 @@ impl Sql {
         let closed = Self::closed();
         let watch = closed.watch.clone();
         connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
+        connection.progress_handler(INSTRUCTIONS_PER_LOOK, Some(is_interrupted))?;
         connection.authorizer(Some(move |context: AuthContext<'_>| {
             let mut watch = watch.lock();
-            judge(watch.author, &context).unwrap_or_else(|why| {
+            watch.deferred_keys.note(context.action);
+            judge(watch.author, watch.behaviour, &context).unwrap_or_else(|why| {
                 watch.refusal = Some(why);
                 Authorization::Deny
             })
@@ -157,10 +216,13 @@ impl Sql {
         let mut sql = Self::reading(connection)?;
         let watch = sql.watch.clone();
         let connection = sql.connection.as_mut().expect("it was opened above").get_mut();
-        connection.update_hook(Some(move |action, _: &str, _: &str, row_id| {
-            if row_id == i64::MAX && action != Action::SQLITE_DELETE {
-                watch.lock().has_used_largest_row_id = true;
-            }
+        connection.update_hook(Some(move |action, _: &str, table: &str, row_id| {
+            let mut watch = watch.lock();
+            let is_after_largest = action == Action::SQLITE_INSERT
+                && watch.behaviour == Behaviour::Release03
+                && watch.tables_with_largest_row_id.iter().any(|it| it == table);
+            watch.has_used_largest_row_id |=
+                is_after_largest || row_id == i64::MAX && action != Action::SQLITE_DELETE;
         }))?;
 
         sql.own(|connection| {
@@ -171,6 +233,24 @@ impl Sql {
             functions::replace(connection, &sql.inputs)
         })?;
         Ok(sql)
+    }
+
+    pub(crate) fn behaviour(&self) -> Behaviour {
+        self.watch.lock().behaviour
+    }
+
+    /// Lets further commands and migrations use the SQL of release 0.3.0.
+    pub(crate) fn use_release_03(&self) -> Result<()> {
+        let earlier = std::mem::replace(&mut self.watch.lock().behaviour, Behaviour::Release03);
+        if earlier == Behaviour::Release03 { Ok(()) } else { self.own(math::add) }
+    }
+
+    /// Adds the functions that `version` of the program has. SQLite cannot replace one while an R-tree is being written.
+    pub(crate) fn add_functions(&self, program: Program, version: u32) -> Result<()> {
+        let next = self.watch.lock().next_function_version;
+        self.own(|connection| program.add_functions(connection, next..=version))?;
+        self.watch.lock().next_function_version = next.max(version + 1);
+        Ok(())
     }
 
     /// Runs statements of the library.
@@ -212,9 +292,10 @@ impl Sql {
     /// Remembers an error if other members may not have it. Explains a refusal of the authorizer.
     pub(crate) fn note(&self, error: Error) -> Error {
         let refusal = self.watch.lock().refusal.take();
-        let Some(trouble) = Trouble::of(&error) else { return refusal.map_or(error, refused) };
-        self.remember(trouble);
-        error
+        if let Some(trouble) = Trouble::of(&error) {
+            self.remember(trouble);
+        }
+        refusal.filter(|_| is_refusal(&error)).map_or(error, refused)
     }
 
     fn remember(&self, trouble: Trouble) {
@@ -259,57 +340,17 @@ fn refused(why: impl fmt::Display) -> Error {
     Error::SqliteFailure(ffi::Error::new(ffi::SQLITE_AUTH), Some(why.to_string()))
 }
 
-impl Trouble {
-    /// `None` if the statement and the data have caused the error, so that all members have it.
-    pub(crate) fn of(error: &Error) -> Option<Self> {
-        let (Error::SqliteFailure(code, _) | Error::SqlInputError { error: code, .. }) = error
-        else {
-            return None;
-        };
-        match code.extended_code.get() & 0xff {
-            ffi::SQLITE_ERROR
-            | ffi::SQLITE_CONSTRAINT
-            | ffi::SQLITE_MISMATCH
-            | ffi::SQLITE_TOOBIG
-            | ffi::SQLITE_RANGE
-            | ffi::SQLITE_AUTH
-            | ffi::SQLITE_MISUSE => None,
-            ffi::SQLITE_FULL => Some(Self::FullDisk),
-            ffi::SQLITE_CORRUPT if code.extended_code.get() != ffi::SQLITE_CORRUPT => {
-                Some(Self::WrongIndex(error.to_string()))
-            }
-            ffi::SQLITE_CORRUPT | ffi::SQLITE_NOTADB => Some(Self::Damage(error.to_string())),
-            _ => Some(Self::Other(error.to_string())),
+/// SQLite has no code of its own for a refused function.
+fn is_refusal(error: &Error) -> bool {
+    match error {
+        Error::SqliteFailure(code, message) => {
+            code.code == ErrorCode::AuthorizationForStatementDenied
+                || message.as_ref().is_some_and(|it| it.starts_with("not authorized"))
         }
-    }
-}
-
-impl fmt::Display for Trouble {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::RolledBack(why) => f.write_str(why),
-            Self::OldSchema(why) => write!(
-                f,
-                "a statement does not fit the schema of an earlier version ({why}): let `apply` choose its \
-                 statements by `sql.version()`, and restart the member"
-            ),
-            Self::FullDisk => {
-                f.write_str("the disk of the database, or that of its temporary files, is full: free space, and restart the member")
-            }
-            Self::Damage(why) => write!(
-                f,
-                "the database is damaged ({why}): restart the member, which then sets it aside and gets the data \
-                 from the others"
-            ),
-            Self::WrongIndex(why) => write!(
-                f,
-                "an index does not fit its table ({why}). If all members report this, the application has caused it, \
-                 for example by deleting a row that a full-text index never had: correct `apply`, so that it rebuilds \
-                 the index or returns an error. If only this member does, stop it, and move its folder `state` away"
-            ),
-            Self::Other(why) => {
-                write!(f, "the database fails ({why}): check the disk, and restart the member")
-            }
+        Error::SqlInputError { error, msg, .. } => {
+            error.code == ErrorCode::AuthorizationForStatementDenied
+                || msg.starts_with("not authorized")
         }
+        _ => false,
     }
 }

@@ -4,7 +4,8 @@
 //! *passes*. The WAL begins again only if it is moved completely between two transactions, so the writer moves the rest.
 
 use crate::files::Files;
-use crate::sql::{Sql, Trouble};
+use crate::sql::Sql;
+use crate::trouble::{MachineFailure, Trouble, UnclearError};
 use rusqlite::{Connection, OpenFlags, hooks};
 use std::fs::File;
 use std::io;
@@ -170,7 +171,7 @@ fn pass(files: &Files, connection: &Connection, database: &File) -> Option<u64> 
     if files.is_real() {
         database
             .sync_data()
-            .inspect_err(|error: &io::Error| files.fail(Trouble::Other(error.to_string())))
+            .inspect_err(|error: &io::Error| files.fail(MachineFailure::Other(error.to_string())))
             .ok()?;
     }
     (frames.moved == frames.written).then_some(frames.moved)
@@ -178,7 +179,9 @@ fn pass(files: &Files, connection: &Connection, database: &File) -> Option<u64> 
 
 /// On a full disk, the pages stay in the WAL.
 pub(crate) fn note_failure(files: &Files, trouble: Option<Trouble>) {
-    if let Some(trouble) = trouble.filter(|trouble| !matches!(trouble, Trouble::FullDisk)) {
+    if let Some(trouble) =
+        trouble.filter(|trouble| !matches!(trouble, Trouble::Unclear(UnclearError::Full)))
+    {
         files.fail(trouble);
     }
 }

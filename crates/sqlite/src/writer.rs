@@ -1,16 +1,21 @@
 //! The connection that applies batches, each in one transaction.
 
 use crate::authorizer::Author;
-use crate::files::{Durability, Files, remove};
+use crate::deferred::DeferredKeys;
+use crate::files::{Aside, Durability, Files, use_only_memory};
 use crate::full_disk;
+use crate::program::Program;
+use crate::reset::{reset, tables_with_largest_row_id};
 use crate::schema::{self, CREATE_OWN_TABLES};
-use crate::sql::{Sql, Trouble};
+use crate::special::Upkeep;
+use crate::sql::Sql;
+use crate::trouble::{DataError, Trouble, UnclearError};
 use crate::views::Views;
 use crate::wal::Wal;
-use driftless_typed::Conditions;
+use driftless_typed::{Behaviour, Conditions};
 use parking_lot::Mutex;
+use rusqlite::OpenFlags;
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
-use rusqlite::{Connection, OpenFlags};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::sync::Arc;
@@ -27,37 +32,46 @@ pub(crate) struct Writer {
     pub(crate) sql: Sql,
     pub(crate) views: Arc<Views>,
     files: Arc<Files>,
-    schema: &'static [&'static str],
-    tables_with_deferred_keys: Vec<String>,
-    /// The step that is running.
-    step: u64,
-    /// The steps of this batch that have undone its transaction, with their errors. The next attempt skips them.
-    doomed: BTreeMap<u64, String>,
-    full_disk_attempts: u32,
+    program: Program,
+    /// Whether the connection was [`reset`] in a transaction that was not undone.
+    is_reset: bool,
+    /// Whether a command has asked for the free pages, and some remain.
+    returns_free_pages: bool,
+    batch: Attempts,
+}
+
+/// What the attempts at one batch have found out.
+#[derive(Default)]
+struct Attempts {
+    /// The step of the application that is running.
+    step: Option<u64>,
+    /// The steps that have ended the transaction with an error of the data. The next attempt skips them.
+    doomed: BTreeMap<u64, DataError>,
+    /// Whether this attempt writes to no disk before its commit. If SQLite is "full" then, a sequence has caused that.
+    uses_only_memory: bool,
+    on_full_disk: u32,
+    has_new_statistics: bool,
 }
 
 impl Writer {
     /// Opens the database, or creates it. A damaged one is set aside.
-    pub(crate) fn open(
-        files: &Arc<Files>,
-        schema: &'static [&'static str],
-    ) -> crate::error::Result<Self> {
-        remove(&files.received())?;
+    pub(crate) fn open(files: &Arc<Files>, program: Program) -> crate::error::Result<Self> {
+        files.remove_leftovers()?;
         let is_damage = |error: &crate::error::Error| {
-            matches!(error.downcast_ref().and_then(Trouble::of), Some(Trouble::Damage(_)))
+            error.downcast_ref().and_then(Trouble::of).is_some_and(|it| it.is_damage())
         };
         if !files.is_marked_as_damaged() {
-            match Self::connect(files, schema) {
+            match Self::connect(files, program) {
                 Err(error) if is_damage(&error) => {}
                 opened => return opened,
             }
         }
-        let aside = files.set_aside()?;
+        let aside = files.set_aside(Aside::Damaged)?;
         log::error!("the database is damaged, and is now in {}", aside.display());
-        Self::connect(files, schema)
+        Self::connect(files, program)
     }
 
-    fn connect(files: &Arc<Files>, schema: &'static [&'static str]) -> crate::error::Result<Self> {
+    fn connect(files: &Arc<Files>, program: Program) -> crate::error::Result<Self> {
         let mut connection =
             files.connect(OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
         if !schema::has_own_tables(&connection)? {
@@ -81,6 +95,7 @@ impl Writer {
         let views = Views::new(
             files.clone(),
             File::options().read(true).write(true).open(files.database())?,
+            program,
         );
         let wal = match files.durability {
             Durability::Real | Durability::None => {
@@ -93,23 +108,40 @@ impl Writer {
             sql: Sql::writing(connection)?,
             views,
             files: files.clone(),
-            schema,
-            tables_with_deferred_keys: Vec::new(),
-            step: 0,
-            doomed: BTreeMap::new(),
-            full_disk_attempts: 0,
+            program,
+            is_reset: false,
+            returns_free_pages: false,
+            batch: Attempts::default(),
         };
         writer.read_schema()?;
+        writer.find_largest_row_ids()?;
         Ok(writer)
     }
 
     fn read_schema(&mut self) -> crate::error::Result<()> {
-        self.sql.version = schema::version_of(&self.sql.own(schema::history)?, self.schema)?;
-        self.sql.has_old_schema = self.sql.version() as usize + 1 < self.schema.len();
-        let in_schema = self.sql.own(schema::functions_in_schema)?;
-        self.sql.inputs.lock().in_schema = in_schema;
-        self.tables_with_deferred_keys = self.sql.own(schema::tables_with_deferred_keys)?;
+        let sql = &mut self.sql;
+        sql.version = schema::version_of(&sql.own(schema::history)?, self.program.schema)?;
+        sql.has_old_schema = sql.version() < self.program.version();
+        sql.add_functions(self.program, sql.version())?;
+
+        let in_schema = sql.own(schema::functions_in_schema)?;
+        sql.inputs.lock().in_schema = in_schema;
+        sql.own(|connection| {
+            connection.flush_prepared_statement_cache();
+            Ok(())
+        })?;
+        let deferred_keys = sql.own(DeferredKeys::read)?;
+        sql.watch.lock().deferred_keys = deferred_keys;
         Ok(())
+    }
+
+    /// Gives the connection the state that it has on all members, whenever they have started.
+    fn reset(&mut self) -> Result<(), String> {
+        self.checked(self.sql.use_release_03().and_then(|()| self.sql.own(reset)))?;
+        self.is_reset = true;
+        self.batch.has_new_statistics = true;
+        let read = self.read_schema();
+        self.checked(read)
     }
 
     /// Lets the writer leave a database without a WAL when it is dropped.
@@ -124,60 +156,93 @@ impl Writer {
         self.wal.lock().as_ref().is_some_and(Wal::is_overgrown) && !self.views.has_frozen()
     }
 
-    pub(crate) fn begin(&mut self) -> Result<(), String> {
+    pub(crate) fn begin(&mut self, behaviour: Behaviour) -> Result<(), String> {
         self.files.check()?;
         self.sql.take_trouble();
-        self.checked(self.sql.execute_own("/* own */ BEGIN IMMEDIATE", []))
+        self.checked(self.sql.execute_own("/* own */ BEGIN IMMEDIATE", []))?;
+        if behaviour == Behaviour::Release03 && !self.is_reset {
+            self.reset()?;
+        }
+        Ok(())
     }
 
     pub(crate) fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), String> {
         if self.sql.version >= Some(version) {
             return Ok(());
         }
-        let migrated = schema::migrate(&mut self.sql, self.schema, version, conditions);
+        if let Some(DataError(why)) = self.batch.doomed.get(&conditions.step) {
+            return Err(schema::failed_migration(version, why));
+        }
+
+        self.update_largest_row_ids()?;
+        self.batch.step = Some(conditions.step);
+        let migrated = schema::migrate(&mut self.sql, self.program, version, conditions);
         self.checked(migrated)?;
+        self.batch.step = None;
+        self.batch.has_new_statistics = true;
         let read = self.read_schema();
         self.checked(read)
     }
 
-    /// Runs a command. If it fails as it does on all members, the database stays as it was.
+    /// Runs a command. If it fails as it does on all members, or if its reply `is_failure`, the database stays as it was.
     pub(crate) fn execute<T>(
         &mut self,
         conditions: Conditions,
         command: impl FnOnce(&Sql) -> crate::error::Result<T>,
+        is_failure: fn(&T) -> bool,
     ) -> Result<Result<T, String>, String> {
-        if let Some(why) = self.doomed.get(&conditions.step) {
+        if let Some(DataError(why)) = self.batch.doomed.get(&conditions.step) {
             return Ok(Err(why.clone()));
         }
-        self.step = conditions.step;
-
         self.checked(self.sql.execute_own("/* own */ SAVEPOINT command", []))?;
+        self.update_largest_row_ids()?;
+
+        self.batch.step = Some(conditions.step);
         let outcome = self.sql.write(Author::Command, conditions, |connection| {
             let changes_before = connection.total_changes();
             let reply = command(&self.sql)?;
-            self.check_deferred_keys(connection, changes_before).map(|()| reply)
+            if !is_failure(&reply) && connection.total_changes() > changes_before {
+                self.check_deferred_keys()?;
+            }
+            Ok(reply)
         });
-        self.checked(Ok::<_, String>(()))?;
+        check(&self.sql, &self.files)?;
+        self.batch.step = None;
 
-        if outcome.is_err() {
+        if outcome.as_ref().map_or(true, is_failure) {
             self.checked(self.sql.execute_own("/* own */ ROLLBACK TO command", []))?;
         }
         self.checked(self.sql.execute_own("/* own */ RELEASE command", []))?;
+
+        let mut watch = self.sql.watch.lock();
+        let upkeep = std::mem::take(&mut watch.upkeep);
+        watch.deferred_keys.take_touched();
+        drop(watch);
+        self.returns_free_pages |= upkeep.returns_free_pages;
+        if upkeep.has_analyzed {
+            self.reset()?;
+        }
         Ok(outcome.map_err(|error| error.to_string()))
     }
 
-    /// The commit would be too late, because each member has other commands in its transaction.
-    fn check_deferred_keys(
-        &self,
-        connection: &Connection,
-        changes_before: u64,
-    ) -> crate::error::Result<()> {
-        for table in self
-            .tables_with_deferred_keys
-            .iter()
-            .filter(|_| connection.total_changes() > changes_before)
-        {
-            if let Some(why) = self.sql.own(|it| schema::broken_reference(it, Some(table)))? {
+    fn find_largest_row_ids(&self) -> rusqlite::Result<()> {
+        let tables = self.sql.own(tables_with_largest_row_id)?;
+        self.sql.watch.lock().tables_with_largest_row_id = tables;
+        Ok(())
+    }
+
+    /// The previous step may have deleted such a row, or renamed its table. No step can add one.
+    fn update_largest_row_ids(&self) -> Result<(), String> {
+        if self.sql.watch.lock().tables_with_largest_row_id.is_empty() {
+            return Ok(());
+        }
+        self.checked(self.find_largest_row_ids())
+    }
+
+    fn check_deferred_keys(&self) -> crate::error::Result<()> {
+        let tables = self.sql.watch.lock().deferred_keys.take_touched();
+        for table in tables {
+            if let Some(why) = self.sql.own(|it| schema::broken_reference(it, Some(&table)))? {
                 return Err(why.into());
             }
         }
@@ -195,7 +260,17 @@ impl Writer {
 
     pub(crate) fn commit(&mut self) -> Result<(), String> {
         self.checked(self.sql.execute_own("/* own */ COMMIT", []))?;
-        (self.doomed, self.full_disk_attempts) = Default::default();
+        let batch = std::mem::take(&mut self.batch);
+        if batch.uses_only_memory {
+            self.checked(self.sql.own(|connection| use_only_memory(connection, false)))?;
+        }
+        if batch.has_new_statistics {
+            self.views.renew_connections();
+        }
+
+        if self.returns_free_pages {
+            self.returns_free_pages = full_disk::return_free_pages(&self.sql, &self.files);
+        }
         if let Some(wal) = self.wal.get_mut() {
             wal.after_commit(&self.sql);
         }
@@ -205,26 +280,52 @@ impl Writer {
         Ok(())
     }
 
-    /// Undoes the batch. Returns whether another attempt at it can succeed.
-    pub(crate) fn abort(&mut self) -> bool {
+    /// Undoes the batch that has failed with `why`. Returns the cause, unless another attempt can succeed.
+    pub(crate) fn abort(&mut self, why: String) -> Result<(), String> {
         let trouble = self.sql.take_trouble();
         let undone = self
             .sql
             .own(|it| if it.is_autocommit() { Ok(()) } else { it.execute_batch("ROLLBACK") });
-        if undone.is_err() || self.read_schema().is_err() {
-            return false;
+        self.is_reset = false;
+        self.sql.watch.lock().upkeep = Upkeep::default();
+        if undone.is_err() || self.read_schema().is_err() || self.find_largest_row_ids().is_err() {
+            return Err(why);
         }
 
-        match trouble {
-            Some(Trouble::RolledBack(why)) => self.doomed.insert(self.step, why).is_none(),
-            Some(Trouble::FullDisk) if self.full_disk_attempts < FULL_DISK_ATTEMPTS => {
-                self.full_disk_attempts += 1;
-                full_disk::give_space_back(&self.sql, &self.files);
-                std::thread::sleep(FULL_DISK_PAUSE);
-                true
+        let step = self.batch.step.take();
+        let error = match trouble {
+            Some(Trouble::Data(error)) => error,
+            Some(Trouble::Unclear(UnclearError::VirtualTable(why))) => {
+                self.judge_index_error(&why)?
             }
-            _ => false,
+            Some(Trouble::Unclear(UnclearError::Full)) if step.is_none() => {
+                return self.await_space(why);
+            }
+            Some(Trouble::Unclear(UnclearError::Full)) if self.batch.uses_only_memory => {
+                DataError::of_sequence()
+            }
+            Some(Trouble::Unclear(UnclearError::Full)) => {
+                self.batch.uses_only_memory = true;
+                return self.checked(self.sql.own(|connection| use_only_memory(connection, true)));
+            }
+            Some(Trouble::Machine(_)) | None => return Err(why),
+        };
+        let is_new = step.is_some_and(|step| self.batch.doomed.insert(step, error).is_none());
+        if is_new { Ok(()) } else { Err(why) }
+    }
+
+    fn judge_index_error(&self, why: &str) -> Result<DataError, String> {
+        self.sql.judge_index_error(why).map_err(|trouble| report(&trouble, &self.files))
+    }
+
+    fn await_space(&mut self, why: String) -> Result<(), String> {
+        if self.batch.on_full_disk == FULL_DISK_ATTEMPTS {
+            return Err(why);
         }
+        self.batch.on_full_disk += 1;
+        full_disk::give_space_back(&self.sql, &self.files);
+        std::thread::sleep(FULL_DISK_PAUSE);
+        Ok(())
     }
 
     /// Fails with the trouble that the connection has met, if any, and otherwise returns `result`.
@@ -242,12 +343,16 @@ impl Drop for Writer {
     }
 }
 
-/// Fails if `sql` has met trouble. Damage also ends the writer, and lets the next process replace the database.
+/// Fails if `sql` has met trouble.
 pub(crate) fn check(sql: &Sql, files: &Files) -> Result<(), String> {
-    let Some(trouble) = sql.trouble() else { return Ok(()) };
-    if let Trouble::Damage(_) = trouble {
+    sql.trouble().map_or(Ok(()), |trouble| Err(report(&trouble, files)))
+}
+
+/// Returns the message. Damage also ends the writer, and lets the next process replace the database.
+fn report(trouble: &Trouble, files: &Files) -> String {
+    if trouble.is_damage() {
         files.mark_as_damaged();
-        files.fail(&trouble);
+        files.fail(trouble);
     }
-    Err(trouble.to_string())
+    trouble.to_string()
 }

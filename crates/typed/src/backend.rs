@@ -6,7 +6,8 @@
 use crate::backend_types::BackendTypes;
 use crate::replica::{Execute, Output, Replica, Ticks};
 use crate::state::State;
-use driftless_machine::{Batch, Durable, Failure, Snapshot, SyncJob};
+use driftless_machine::{Batch, Durable, ExportedState, Failure, Snapshot, SyncJob};
+use driftless_node::codec::Version;
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ pub enum Purpose {
 pub struct Work<'a> {
     pub(crate) batch: &'a Batch<'a>,
     pub(crate) version: u32,
+    pub(crate) protocol: Version,
     pub(crate) ticks: Ticks,
     /// Whether the member runs in a test.
     pub(crate) has_checks: bool,
@@ -65,6 +67,11 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     /// See [`StateMachine::check_database`](driftless_machine::StateMachine::check_database).
     fn check_database(_: &Path) -> Result<(), String> {
         Err("this application keeps its state in a struct".into())
+    }
+
+    /// See [`StateMachine::export`](driftless_machine::StateMachine::export).
+    fn export(_: &State<A>) -> Result<Option<ExportedState>, String> {
+        Ok(None)
     }
 
     /// Loads what is on the disk into `state`.

@@ -13,7 +13,7 @@
 //! | path | contents |
 //! |---|---|
 //! | `replica.rs` | the replicated state: the application, its timers (`agenda.rs`) and the sessions of its clients |
-//! | `state.rs`, `reader.rs` | its lock, and its readers |
+//! | `state.rs`, `reader.rs`, `interrupt.rs` | its lock, its readers, and the end of a long read |
 //! | `backend.rs` | what differs between the two kinds of state |
 //! | `in_memory/` | a struct: its snapshots (ADR 10), and the copy that finds mistakes in its tests |
 //! | `in_database/`, `rows.rs` | a database: its transactions, and the library's rows in it (ADR 18) |
@@ -39,6 +39,7 @@ mod error;
 mod feed;
 mod in_database;
 mod in_memory;
+mod interrupt;
 mod machine;
 mod panics;
 mod reader;
@@ -68,10 +69,12 @@ pub use encoding::{
 pub use entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
 pub use error::{command_error, read_error, unavailable};
 pub use feed::{Cursor, Delivery, Emitted, EventBudget};
+pub use interrupt::{Interrupt, is_interrupted};
 pub use machine::{inspected, on_test_disk};
 pub use panics::{current_command, panic_message, refusal_for_panic};
 pub use reader::{
-    answer_query, client_address_of, cursor_of, explain, is_answering, share_events, steps_of,
+    answer_query, client_address_of, cursor_of, explain, has_views, is_answering, read_until,
+    share_events, steps_of,
 };
 pub use remote::caller::{Caller, Done, Wish};
 pub use remote::hosts::acceptor::{AcceptedStream, Acceptor};
@@ -80,7 +83,7 @@ pub use remote::hosts::connections::{ConnectionId, SocketOrder};
 pub use remote::hosts::known_hosts::KnownHosts;
 pub use remote::hosts::multiplexer::{InvalidFrame, Multiplexer, StreamId, StreamRead};
 pub use remote::hosts::routing::{GroupLookup, Routing, redirection, route_stream};
-pub use remote::port::{Budget, Limits, Port, PortMember, Stage, TICK_INTERVAL, Ticket};
+pub use remote::port::{Budget, Limits, Port, PortMember, Query, Stage, TICK_INTERVAL, Ticket};
 pub use remote::route::HOST_IDS;
 pub use remote::wire;
 pub use replica::Step;
@@ -90,4 +93,4 @@ pub use agenda::next_random;
 pub use backend::{TestDisk, TestDiskOf};
 pub use backend_types::{Outcome, Rules};
 pub use in_database::InDatabase;
-pub use in_database::database::{Conditions, Database, Syncer, VisitRow};
+pub use in_database::database::{Behaviour, Conditions, Database, ExportJob, Syncer, VisitRow};

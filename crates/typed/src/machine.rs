@@ -12,8 +12,10 @@ use crate::replica::{Inspect, Output, Replica, Step, Ticks};
 use crate::state::{State, Stopwatch};
 use bytes::Bytes;
 use driftless_machine::{
-    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine, SyncJob, Tick,
+    Batch, Durable, ExportedState, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine,
+    SyncJob, Tick,
 };
+use driftless_node::codec::Version;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -36,6 +38,7 @@ pub struct Typed<A: Backend> {
     /// The entry with this program's `Default`, until the cluster has its initial state.
     initial: Option<Bytes>,
     version: u32,
+    protocol: Version,
     ticks: Ticks,
     reply_bytes_max: usize,
     next_timer: Option<Duration>,
@@ -59,6 +62,7 @@ impl<A: Backend> Typed<A> {
             newest_version: A::RULES.version,
             initial,
             version: 0,
+            protocol: Version::FIRST,
             ticks: Ticks::default(),
             reply_bytes_max: usize::MAX,
             next_timer: None,
@@ -98,7 +102,13 @@ impl<A: Backend> Typed<A> {
         output.digests = std::mem::take(&mut self.reply_digests);
         output.digests.clear();
 
-        let work = Work { batch, version: self.version, ticks, has_checks: self.has_checks };
+        let work = Work {
+            batch,
+            version: self.version,
+            protocol: self.protocol,
+            ticks,
+            has_checks: self.has_checks,
+        };
         self.store.apply(replica, work, &mut output)?;
 
         let Output { replies, digests, held, .. } = output;
@@ -275,6 +285,18 @@ impl<A: Backend> StateMachine for Typed<A> {
         self.version = version;
     }
 
+    fn use_protocol(&mut self, protocol: u16) {
+        self.protocol = Version(protocol);
+    }
+
+    fn warning(reader: &Reader<A>) -> Option<String> {
+        reader.warning()
+    }
+
+    fn export(reader: &Reader<A>) -> io::Result<Option<ExportedState>> {
+        A::Store::export(&reader.state).map_err(io::Error::other)
+    }
+
     fn time_since(&self) -> Option<u32> {
         Some(0)
     }
@@ -311,8 +333,9 @@ impl<A: Backend> StateMachine for Typed<A> {
         reader.metrics()
     }
 
+    /// The checkpoint of a database does not depend on its size.
     fn snapshot_bytes(&self) -> u64 {
-        self.reader.state.facts.lock().bytes as u64
+        if A::Store::HAS_FILES { 0 } else { self.reader.state.facts.lock().bytes as u64 }
     }
 
     fn initial_command(&self) -> Option<Bytes> {

@@ -5,11 +5,16 @@ use crate::backend::{Backend, Store};
 use crate::entry::ClientAddress;
 use crate::error::CallError;
 use crate::feed::{Cursor, EventBudget};
+use crate::interrupt::Interrupt;
 use crate::panics::refusing_panics;
 use crate::state::{State, failed};
 use bytes::Bytes;
 use std::ops::ControlFlow::{Break, Continue};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// A read hangs if it continues for this long after its interrupt.
+const HANGS_AFTER: Duration = Duration::from_secs(5);
 
 pub(crate) type AnswerQuery<A> = fn(&A, &[u8], AgreedTime) -> Result<Bytes, CallError>;
 
@@ -23,7 +28,12 @@ pub struct Reader<A: Backend> {
 
 /// Whether a query has the state, and does not wait for its lock.
 pub fn is_answering<A: Backend>(reader: &Reader<A>) -> bool {
-    reader.state.facts.lock().is_answering
+    !reader.state.facts.lock().reads.is_empty()
+}
+
+/// Whether commands go on during a read.
+pub fn has_views<A: Backend>() -> bool {
+    A::Store::HAS_FILES
 }
 
 /// Replaces the error of a call with its cause, if the state machine has failed.
@@ -40,15 +50,42 @@ pub fn share_events<A: Backend>(reader: &Reader<A>, budget: Arc<EventBudget>) {
 }
 
 /// The result of an encoded query.
-pub fn answer_query<A: Backend>(reader: &Reader<A>, query: &[u8]) -> Result<Bytes, CallError> {
+pub fn answer_query<A: Backend>(
+    reader: &Reader<A>,
+    query: &[u8],
+    interrupt: &Interrupt,
+) -> Result<Bytes, CallError> {
     let why = "the member answers no queries: start it with `Typed::with_queries`";
     let answer = reader.answer_query.ok_or_else(|| CallError::Refused(why.into()))?;
-    let answer = reader.read(|app| {
-        reader.state.facts.lock().is_answering = true;
-        refusing_panics(|| answer(app, query, reader.time()))
-    });
-    reader.state.facts.lock().is_answering = false;
-    answer?
+    read_until(reader, interrupt, |app| refusing_panics(|| answer(app, query, reader.time())))?
+}
+
+/// Like [`Reader::read`], but statements fail once `interrupt` is raised. The result is then [`CallError::Busy`].
+pub fn read_until<A: Backend, T>(
+    reader: &Reader<A>,
+    interrupt: &Interrupt,
+    read: impl FnOnce(&A) -> T,
+) -> Result<T, CallError> {
+    let result = reader.read(|app| {
+        let key = reader.state.facts.lock().reads.insert(interrupt.clone());
+        let _registered = Registered { state: &reader.state, key };
+        let _attached = interrupt.attach();
+        read(app)
+    })?;
+    // The application may have ignored the error of a statement.
+    if interrupt.is_raised() { Err(CallError::Busy) } else { Ok(result) }
+}
+
+/// Removes a read from the facts, also after a panic.
+struct Registered<'a, A: Backend> {
+    state: &'a State<A>,
+    key: usize,
+}
+
+impl<A: Backend> Drop for Registered<'_, A> {
+    fn drop(&mut self) {
+        self.state.facts.lock().reads.remove(self.key);
+    }
 }
 
 /// The number of calls of `apply` that have led to the state.
@@ -88,6 +125,20 @@ impl<A: Backend> Reader<A> {
     pub fn time(&self) -> AgreedTime {
         let time = self.state.facts.lock().time;
         time.map_or_default(|(time, since)| time.after(since.elapsed()))
+    }
+
+    pub(crate) fn warning(&self) -> Option<String> {
+        let facts = self.state.facts.lock();
+        let longest = facts.reads.iter().filter_map(|(_, read)| read.raised_for()).max();
+        if let Some(late) = longest.filter(|late| *late >= HANGS_AFTER) {
+            return Some(format!(
+                "a query still runs {} s after its caller has given up: look for an endless loop in the \
+                 application, and restart the member",
+                late.as_secs()
+            ));
+        }
+        let why = facts.comparison_error.as_ref()?;
+        Some(format!("its state cannot be compared with that of the others: {why}"))
     }
 
     #[rustfmt::skip]

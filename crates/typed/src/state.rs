@@ -5,8 +5,10 @@ use crate::backend_types::BackendTypes;
 use crate::entry::ClientAddress;
 use crate::error::{CallError, unavailable};
 use crate::feed::Feed;
+use crate::interrupt::Interrupt;
 use crate::replica::Replica;
 use parking_lot::{Mutex, RecursiveRwLock, RecursiveRwLockWriteGuard};
+use slab::Slab;
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,13 +31,16 @@ pub(crate) struct Facts {
     pub(crate) addresses: BTreeMap<u64, ClientAddress>,
     pub(crate) sessions: u64,
     pub(crate) timers: u64,
-    /// The size of the state when it was last encoded, compared or restored.
+    /// The size of the state at its last snapshot, checkpoint, comparison or start.
     pub(crate) bytes: usize,
     pub(crate) apply_time: Duration,
     /// The time of the last tick, and since when this member has it.
     pub(crate) time: Option<(AgreedTime, Stopwatch)>,
     pub(crate) failure: Option<String>,
-    pub(crate) is_answering: bool,
+    /// The reads that have the state, and can be interrupted.
+    pub(crate) reads: Slab<Interrupt>,
+    /// Why the last comparison could not read the state.
+    pub(crate) comparison_error: Option<String>,
 }
 
 #[expect(clippy::disallowed_types, reason = "only queries and metrics use it, never `apply`")]

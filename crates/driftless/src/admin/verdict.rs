@@ -72,6 +72,7 @@ impl Verdict {
             let unreached = serving().map(|(other, _)| other).filter(|it| votes(it)).find(lacks);
             let of_state = state_problem(&views, *id);
             problems.extend(of_state.map(|problem| format!("member {id}: it {problem}")));
+            problems.extend(view.warning.iter().map(|warning| format!("member {id}: {warning}")));
             let problem = if refuses(*id) {
                 continue;
             } else if let Some(problem) = &view.problem {

@@ -61,6 +61,8 @@ impl<M: StateMachine> Builder<M> {
         if !supported.covers(agreed) {
             return Err(refused(ExportFileError::OlderProgram { supported, agreed }));
         }
+        // Like any new cluster, this one must not wait for its last member before it has the newest protocol.
+        let agreed = Versions { protocol: supported.protocol, ..agreed };
         let restored = continued_state(GROUP, &self.members, checksum, last, agreed);
         let mut restoring = Restoring::begin(&self.directory).map_err(StartError::Restore)?;
         restoring

@@ -87,6 +87,9 @@ pub(crate) struct MemberView {
     pub(crate) reached: BTreeSet<u64>,
     /// Why it is not healthy.
     pub(crate) problem: Option<String>,
+    /// A trouble of its state machine, despite which it counts as a voter.
+    #[serde(default)]
+    pub(crate) warning: Option<String>,
     /// The results of the comparisons that it knows: the ID of a member, and the number of a `StateProblem`.
     #[serde(default)]
     pub(crate) state_problems: Vec<(u64, u8)>,

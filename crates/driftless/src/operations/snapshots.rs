@@ -1,7 +1,7 @@
 //! Snapshots and exports on demand.
 //!
 //! An export is a copy of a snapshot file. So a state machine never has two snapshots in progress,
-//! and a slow destination delays nothing else.
+//! and a slow destination delays nothing else. A database instead writes a copy without its deleted rows.
 
 use crate::consensus::snapshot_demands::SnapshotReply;
 use crate::handle::Handle;
@@ -10,7 +10,7 @@ use crate::operations::choice::despite_difference;
 use crate::storage::export_file::{self, Export};
 use crate::storage::whole_file::kept_notice;
 use driftless_node::RequestError;
-use driftless_node::machine::StateMachine;
+use driftless_node::machine::{ExportedState, StateMachine};
 use driftless_node::raft::{Index, Position};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -71,7 +71,6 @@ impl<M: StateMachine> Handle<M> {
         let file = file.as_ref().to_owned();
         despite_difference(self.read_barrier(self.deadline()).await)?;
         let opened = self.open_new_snapshot().await?;
-        let (reply, written) = oneshot::channel();
         let path = file.clone();
         let write = move |export: Export| {
             let last = export.last;
@@ -80,11 +79,7 @@ impl<M: StateMachine> Handle<M> {
             }
             Ok(last)
         };
-        let copy = move || drop(reply.send(opened.and_then(write)));
-        let result = match std::thread::Builder::new().name("export".into()).spawn(copy) {
-            Ok(_) => written.await.unwrap_or_else(|_| Err(io::Error::other("its thread panicked"))),
-            Err(error) => Err(error),
-        };
+        let result = on_thread(move || opened.and_then(write)).await;
         result.map_err(|error| SnapshotError::Export { file, error })
     }
 
@@ -101,9 +96,19 @@ impl<M: StateMachine> Handle<M> {
         self.shared.inbox.send(ApplicationMessage::RenewCheckpoint);
     }
 
-    /// Takes a snapshot, and opens its file.
+    /// Takes a snapshot, and opens the content of an export.
     pub(crate) async fn open_new_snapshot(&self) -> Result<io::Result<Export>, SnapshotError> {
         let least = self.snapshot().await?;
+        let reader = self.reader().clone();
+        if let Some(exported) = on_thread(move || M::export(&reader)).await.transpose() {
+            return Ok(exported.map(|ExportedState { position, content }| Export {
+                last: least.max(Position::new(position.term, position.index)),
+                agreed: self.versions().agreed,
+                bootstrap: self.shared.views.lineage.borrow().bootstrap,
+                state: Box::new(content),
+            }));
+        }
+
         match self.open_newest_file().await? {
             Ok(export) if export.last >= least => return Ok(Ok(export)),
             // The file is damaged, or the member has taken a checkpoint instead.
@@ -126,4 +131,12 @@ impl<M: StateMachine> Handle<M> {
         self.shared.inbox.send(ApplicationMessage::OpenSnapshot(reply));
         Ok(opened.await.map_err(|_| RequestError::Stopped)?)
     }
+}
+
+async fn on_thread<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    let (reply, result) = oneshot::channel();
+    std::thread::Builder::new().name("export".into()).spawn(move || drop(reply.send(work())))?;
+    result.await.unwrap_or_else(|_| Err(io::Error::other("its thread panicked")))
 }

@@ -5,9 +5,10 @@ use crate::aborting::{Afterwards, refusing_panics};
 use crate::handle::Handle;
 use bytes::Bytes;
 use driftless_typed::{
-    AGREEMENT_WAIT, Admitted, Backend, CallError, Typed, admit_own, command_error, explain,
-    read_error, reply_in, value_in,
+    AGREEMENT_WAIT, Admitted, Backend, CallError, Interrupt, Typed, admit_own, command_error,
+    explain, read_error, read_until, reply_in, unavailable, value_in,
 };
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
 impl<A: Backend> Handle<Typed<A>> {
@@ -36,6 +37,36 @@ impl<A: Backend> Handle<Typed<A>> {
         self.reader().read(read)
     }
 
+    /// Like [`read`](Self::read), for a long read: `read` runs on a thread of its own, and does not block the caller's executor.
+    ///
+    /// The [timeout](Self::with_timeout) includes the time of `read`. When it ends, or when the future is dropped, the
+    /// statements of an application in SQLite are interrupted. The read of a struct runs to its end, and its result is dropped.
+    pub async fn read_on_thread<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(&A) -> T + Send + 'static,
+    ) -> Result<T, CallError> {
+        let deadline = self.deadline();
+        let barrier = self.read_barrier(deadline).await;
+        barrier.map_err(|error| explain(self.reader(), read_error(error)))?;
+
+        let interrupt = Interrupt::default();
+        let _of_caller = RaiseOnDrop(interrupt.clone());
+        let of_timer = RaiseOnDrop(interrupt.clone());
+        let reader = self.reader().clone();
+        // The timer must also fire while the caller's executor is busy.
+        let limited = background::runtime()?.spawn(async move {
+            let _of_timer = of_timer;
+            let reading = spawn_blocking(move || read_until(&reader, &interrupt, read));
+            timeout_at(deadline, reading).await
+        });
+
+        match limited.await {
+            Ok(Ok(Ok(result))) => result,
+            Ok(Err(_)) => Err(unavailable("the read has not ended in time", false)),
+            Ok(Ok(Err(error))) | Err(error) => std::panic::resume_unwind(error.into_panic()),
+        }
+    }
+
     /// This member may be behind, or the members may have started just now.
     async fn when_agreed(&self, command: Admitted, deadline: Instant) -> Result<Bytes, CallError> {
         self.read_barrier(deadline).await.map_err(read_error)?;
@@ -47,5 +78,13 @@ impl<A: Backend> Handle<Typed<A>> {
         });
         let _ = waited.await;
         command.entry(self.versions().agreed)
+    }
+}
+
+struct RaiseOnDrop(Interrupt);
+
+impl Drop for RaiseOnDrop {
+    fn drop(&mut self) {
+        self.0.raise();
     }
 }

@@ -9,9 +9,9 @@ use driftless_node::codec::Versions;
 use driftless_node::raft::{NodeId, Time};
 use driftless_node::{Lineage, Members};
 use driftless_typed::{
-    Admitted, Backend, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
-    TICK_INTERVAL, Ticket, Typed, admit, answer_query, client_address_of, cursor_of, is_answering,
-    unavailable,
+    Admitted, Backend, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Query,
+    Stage, TICK_INTERVAL, Ticket, Typed, admit, answer_query, client_address_of, cursor_of,
+    has_views, is_answering, unavailable,
 };
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ pub(crate) struct Service<A: Backend> {
     mailbox: Arc<Mailbox>,
     has_events: Arc<HasEvents>,
     wakers: Mutex<BTreeMap<u64, Arc<Wakers>>>,
-    /// Wakes the thread for queries, which starts with the first query and ends with the service.
+    /// Wakes the thread for queries, which starts with the first query. It ends with the service, or after an overtaken query.
     query_thread: Mutex<Option<mpsc::SyncSender<()>>>,
     /// The instant at which the time of the port is 0.
     began: Instant,
@@ -174,11 +174,15 @@ impl<A: Backend> Service<A> {
     /// Returns false if there is no query to run.
     fn run_query(service: &Weak<Self>) -> bool {
         let Some(service) = service.upgrade() else { return false };
-        let Some(query) = service.with_port(Port::next_query) else { return false };
+        let Some(Query { ticket, encoded, interrupt, .. }) = service.with_port(Port::next_query)
+        else {
+            return false;
+        };
         let reader = service.handle.reader().clone();
         // The query has locked the state.
-        let answer = refusing_panics(Afterwards::End, move || answer_query(&reader, &query));
-        service.with_port(|port, now, member| port.query_done(now, answer, member));
+        let answer =
+            refusing_panics(Afterwards::End, move || answer_query(&reader, &encoded, &interrupt));
+        service.with_port(|port, now, member| port.query_done(now, ticket, answer, member));
         true
     }
 
@@ -332,6 +336,13 @@ impl<A: Backend> PortMember for Member<'_, A> {
 
     fn is_answering(&self) -> bool {
         is_answering(self.service.handle.reader())
+    }
+
+    fn overtake_query(&mut self) -> bool {
+        if has_views::<A>() {
+            *self.service.query_thread.lock() = None;
+        }
+        has_views::<A>()
     }
 
     fn hang_up(&mut self, connection: u64) {

@@ -11,6 +11,7 @@ use crate::cluster::running::Running;
 use crate::erased::{AnyReader, RemoteApp};
 use crate::stall::Stall;
 use driftless_host::{Metadata, host_of};
+use driftless_typed::Query;
 
 use crate::engine::event::{Phase, Pipe, PortEvent, RemoteEvent, SimEvent, ToProcess};
 use crate::engine::network::{End, Process, Replica};
@@ -160,13 +161,14 @@ impl SimPort {
         let (mut outputs, mut later) = Work::default();
         while member.has_queries || !member.woken.is_empty() {
             if std::mem::take(&mut member.has_queries)
-                && let Some(query) = self.port.next_query(now, member)
+                && let Some(Query { ticket, encoded: query, .. }) =
+                    self.port.next_query(now, member)
             {
                 let mut answer = Vec::from(member.app.count_steps(&member.reader));
                 answer.resize(answer.len().max(query.len() * ANSWER_BYTES), 0);
                 let long = greed.as_mut().filter(|_| !query.is_empty()).map(|it| it.below(200_000));
                 self.runs_query = true;
-                later.push((long.unwrap_or(1), PortEvent::QueryDone(answer.into())));
+                later.push((long.unwrap_or(1), PortEvent::QueryDone(ticket, answer.into())));
             }
             let Some(id) = member.woken.pop().filter(|id| !self.writing.contains(id)) else {
                 continue;
@@ -317,9 +319,9 @@ impl Ports<'_> {
                 sim.port.answered(now, ticket, answer, &mut member);
             }
             PortEvent::Written(id) => member.woken.extend(sim.writing.take(&id)),
-            PortEvent::QueryDone(answer) => {
+            PortEvent::QueryDone(ticket, answer) => {
                 (sim.runs_query, member.has_queries) = (false, true);
-                sim.port.query_done(now, Ok(answer), &mut member);
+                sim.port.query_done(now, ticket, Ok(answer), &mut member);
             }
             PortEvent::Arrives(pipe, _) if sim.deaf.contains(&pipe.number) => {}
             PortEvent::Arrives(pipe, bytes) => {

@@ -1,6 +1,7 @@
 //! A state machine and its reader, without their types.
 
 use bytes::Bytes;
+use driftless_node::machine::ExportedState;
 use driftless_node::machine::{
     Batch, CheckpointFiles, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine,
     SyncJob, Tick,
@@ -166,6 +167,14 @@ macro_rules! forward_to_inner {
 
         fn metrics(_: &AnyReader) -> Vec<(&'static str, &'static str, f64)> {
             unreachable!("a simulation has no metrics")
+        }
+
+        fn warning(_: &AnyReader) -> Option<String> {
+            unreachable!("a simulation has no verdict")
+        }
+
+        fn export(_: &AnyReader) -> std::io::Result<Option<ExportedState>> {
+            unreachable!("a simulation has no handles")
         }
 
         fn needs_directory() -> bool {

@@ -1,8 +1,8 @@
 //! Members with real files: the data is stored once, and reaches other members and backups unchanged.
 
 use crate::support::{
-    EVERYTHING, FIRST, Member, Notes, SCHEMA, Step, builder, database, failure, fill, read,
-    refusal, run, start, steps,
+    EVERYTHING, FIRST, Member, Notes, SCHEMA, Step, VIRTUAL_COLUMN, builder, database, failure,
+    fill, read, refusal, run, start, steps,
 };
 use driftless::{Client, Handle};
 use driftless_harness::{Cluster, TIMEOUT, eventually, eventually_async};
@@ -20,11 +20,11 @@ fn snapshot_files(cluster: &Cluster, id: usize) -> usize {
     fs::read_dir(cluster.data_dir(id).join("snapshots")).unwrap().count()
 }
 
-async fn stop(member: &Member) {
+pub(crate) async fn stop<const V: usize>(member: &Member<V>) {
     Handle::clone(member).stop_gracefully(TIMEOUT).await;
 }
 
-async fn await_confirmation(member: &Member) {
+pub(crate) async fn await_confirmation<const V: usize>(member: &Member<V>) {
     let mut comparison = member.watch_comparison();
     let confirmed = comparison.wait_for(|it| it.is_confirmed && it.differing.is_empty());
     tokio::time::timeout(TIMEOUT, confirmed)
@@ -200,14 +200,17 @@ async fn a_damaged_database_is_replaced_by_that_of_the_others() {
 
 #[tokio::test]
 async fn a_sole_member_keeps_a_database_that_has_lost_a_row_of_the_library() {
-    for key in ["00", "01"] {
+    for (damage, kept) in [
+        ("DELETE FROM _driftless WHERE key = x'00'", "damaged.sqlite"),
+        ("DELETE FROM _driftless WHERE key = x'01'", "damaged.sqlite"),
+        ("UPDATE _driftless SET value = x'' WHERE key = x'01'", "without-position.sqlite"),
+    ] {
         let cluster = Cluster::of(1);
         let member: Member = start(&cluster, 1);
         fill(&member).await;
         stop(&member).await;
         let file = database(&cluster, 1);
-        let delete = format!("DELETE FROM _driftless WHERE key = x'{key}'");
-        Connection::open(&file).unwrap().execute_batch(&delete).unwrap();
+        Connection::open(&file).unwrap().execute_batch(damage).unwrap();
 
         for _ in 0..2 {
             let why = match builder::<FIRST>(&cluster, 1).start() {
@@ -216,7 +219,10 @@ async fn a_sole_member_keeps_a_database_that_has_lost_a_row_of_the_library() {
             };
             assert!(why.contains("has lost data"), "{why}");
         }
-        let kept = Connection::open(file.with_file_name("damaged.sqlite")).unwrap();
+        // The empty database in its place is damaged too, and must not replace it.
+        fs::write(&file, [0xee; 4096]).unwrap();
+        drop(builder::<FIRST>(&cluster, 1).start());
+        let kept = Connection::open(file.with_file_name(kept)).unwrap();
         assert_eq!(kept.query_row("SELECT count(*) FROM notes", [], |row| row.get(0)), Ok(32));
     }
 }
@@ -268,6 +274,10 @@ async fn a_cluster_starts_from_an_existing_database_and_sqlite_opens_its_export(
         .unwrap()
         .execute_batch("ALTER TABLE numbers ADD COLUMN padding")
         .unwrap();
+    let change = |statement| Connection::open(&file).unwrap().execute_batch(statement).unwrap();
+    change("INSERT INTO numbers (rowid) VALUES (9223372036854775807)");
+    assert!(refused().contains("numbers has the largest possible row ID"), "{}", refused());
+    change("DELETE FROM numbers");
 
     let before = fs::read(&file).unwrap();
     let members: Vec<Member> = (1..=3)
@@ -302,4 +312,45 @@ fn a_host_refuses_an_application_in_sqlite() {
     let builder = driftless::Builder::new(driftless::NodeId(1), "test", home.path(), groups);
     let refusal = builder.members(["127.0.0.1:0"]).start_host().unwrap_err().to_string();
     assert!(refusal.contains("cannot keep the files"), "{refusal}");
+}
+
+#[tokio::test]
+async fn an_export_has_the_row_ids_and_no_deleted_rows() {
+    let cluster = Cluster::of(1);
+    let member: Member = start(&cluster, 1);
+    fill(&member).await;
+    let script = "INSERT INTO likes VALUES ('ada'), ('bo'), ('ada'); DELETE FROM likes WHERE rowid = 2;
+        INSERT INTO numbers VALUES (-1, 'a ' || 'secret'), (-2, format('%.*c', 2000000, 'x') || 'a ' || 'secret')";
+    run(&member, script).await.unwrap();
+    run(&member, "DELETE FROM numbers WHERE number < 0").await.unwrap();
+
+    let export = cluster.home().join("export");
+    let last = member.export(&export).await.unwrap();
+    assert!(last.index.0 > 40);
+    let content = fs::read(&export).unwrap();
+    assert!(content.len() < 500_000 && !content.windows(8).any(|it| it == b"a secret"));
+    assert!(!member.prometheus().contains("\ndriftless_state_bytes 0\n"));
+    let names = fs::read_dir(cluster.data_dir(1).join("state")).unwrap();
+    assert!(names.flatten().all(|it| it.file_name().to_string_lossy().starts_with("database")));
+
+    let restored = Cluster::of(1);
+    let copy: Member = builder(&restored, 1).start_from(&export).start().unwrap().handle();
+    assert_eq!(read(&copy, "SELECT rowid FROM likes").await, "1 3");
+    assert_eq!(read(&copy, EVERYTHING).await, read(&member, EVERYTHING).await);
+}
+
+#[tokio::test]
+async fn members_compare_a_table_whose_virtual_column_fails() {
+    let cluster = Cluster::of(3);
+    let members: Vec<Member<VIRTUAL_COLUMN>> = (1..=3).map(|id| start(&cluster, id)).collect();
+    run(&members[2], "INSERT INTO numbers VALUES (2, '{}')").await.unwrap();
+    await_confirmation(&members[2]).await;
+
+    stop(&members[2]).await;
+    let edit = "UPDATE numbers SET padding = '[]' WHERE number = 2";
+    Connection::open(database(&cluster, 3)).unwrap().execute_batch(edit).unwrap();
+    let member: Member<VIRTUAL_COLUMN> = start(&cluster, 3);
+    eventually("the member gets a copy", || (member.metrics().snapshots_loaded > 0).then_some(()));
+    await_confirmation(&member).await;
+    assert_eq!(read(&member, "SELECT padding FROM numbers WHERE number = 2").await, "{}");
 }

@@ -2,8 +2,11 @@
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 mod commands;
+mod data_errors;
 mod files;
 mod migrations;
+mod ordinary_sql;
+mod queries;
 mod released;
 mod simulated;
 mod small_disk;

@@ -35,8 +35,10 @@ pub(crate) const EDITED: usize = 3;
 pub(crate) const MISSPELT: usize = 4;
 pub(crate) const WITH_TIMESTAMP: usize = 5;
 pub(crate) const WITH_TIME: usize = 6;
+pub(crate) const STALE_INDEX: usize = 7;
+pub(crate) const VIRTUAL_COLUMN: usize = 8;
 
-const SCHEMAS: [&[&str]; 7] = [
+const SCHEMAS: [&[&str]; 9] = [
     &[SCHEMA],
     &[
         SCHEMA,
@@ -54,6 +56,21 @@ const SCHEMAS: [&[&str]; 7] = [
     &[SCHEMA, "ALTER TABLE nots ADD COLUMN title"],
     &[SCHEMA, "CREATE INDEX recent ON notes (id) WHERE made_at > CURRENT_TIMESTAMP"],
     &[SCHEMA, "CREATE INDEX expired ON numbers (padding) WHERE number < unixepoch()"],
+    // It lacks a trigger for updates.
+    &[
+        SCHEMA,
+        "CREATE VIRTUAL TABLE words USING fts5 (padding, content = numbers);
+         CREATE TRIGGER indexed AFTER INSERT ON numbers BEGIN
+             INSERT INTO words (rowid, padding) VALUES (new.rowid, new.padding);
+         END;
+         CREATE TRIGGER unindexed AFTER DELETE ON numbers BEGIN
+             INSERT INTO words (words, rowid, padding) VALUES ('delete', old.rowid, old.padding);
+         END",
+    ],
+    &[
+        SCHEMA,
+        "INSERT INTO numbers VALUES (1, 'no JSON'); ALTER TABLE numbers ADD COLUMN title AS (padding ->> 'title')",
+    ],
 ];
 
 pub(crate) struct Notes<const VARIANT: usize = FIRST>;
@@ -66,6 +83,8 @@ pub(crate) enum Step {
     /// Runs a statement, and outputs the number of changed rows.
     Count(String),
     Emit(u64),
+    /// Makes the reply a failure.
+    Refuse,
     After(Duration, Vec<Step>),
     CancelTimer(driftless::TimerId),
 }
@@ -84,12 +103,17 @@ impl<const VARIANT: usize> SqlApp for Notes<VARIANT> {
                 Step::Run(statement) => output += &rows(sql, &statement)?,
                 Step::Count(statement) => output += &sql.execute(&statement, [])?.to_string(),
                 Step::Try(statement) => _ = rows(sql, &statement),
+                Step::Refuse => output.insert_str(0, "refused: "),
                 Step::Emit(event) => context.emit("events", &event),
                 Step::After(delay, steps) => timer = Some(context.after(delay, steps)),
                 Step::CancelTimer(timer) => _ = context.cancel(timer),
             }
         }
         Ok((output, timer))
+    }
+
+    fn is_failure((output, _): &Self::Reply) -> bool {
+        output.starts_with("refused")
     }
 
     fn frees_space(steps: &Vec<Step>) -> bool {

@@ -4,6 +4,7 @@ use crate::backend::TestDisk;
 use crate::backend_types::{BackendTypes, Outcome};
 use crate::context::Context;
 use driftless_machine::Snapshot;
+use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
@@ -14,6 +15,20 @@ pub type Syncer = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
 
 /// Gets the key and the value of a row of the library.
 pub type VisitRow<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), String> + 'a;
+
+/// Writes a copy of the database without its free space, on any thread. Returns it, and its value in the library's row with the
+/// given key. `None`: only a snapshot can copy this schema.
+pub type ExportJob = Box<dyn FnOnce(&[u8]) -> Result<Option<(File, Vec<u8>)>, String> + Send>;
+
+/// The release whose SQL the members have agreed on. Each entry of a log keeps the behaviour that it had.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Behaviour {
+    /// Before protocol 5.
+    #[default]
+    Release02,
+    /// Since protocol 5.
+    Release03,
+}
 
 /// The inputs of a command or a migration that are the same on all members.
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,7 +54,7 @@ pub trait Database: BackendTypes {
     /// Opens or creates the files. Without a directory, they are temporary, and cannot be synced.
     fn open(&mut self, directory: Option<&Path>) -> Result<Option<Syncer>, String>;
 
-    /// Replaces the database with an empty one.
+    /// Sets the database aside until a snapshot replaces it, and opens an empty one.
     fn clear(&mut self) -> Result<(), String>;
 
     /// The content is damaged. The next [`Database::open`] sets it aside.
@@ -52,12 +67,15 @@ pub trait Database: BackendTypes {
     fn has_schema(&self) -> bool;
 
     /// Begins the transaction of a batch.
-    fn begin(&mut self) -> Result<(), String>;
+    fn begin(&mut self, behaviour: Behaviour) -> Result<(), String>;
 
     /// Runs the migrations up to `version` that have not run yet.
     fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), String>;
 
-    /// Calls the application. A command with an error leaves the database as it was.
+    /// Whether the command with this reply has failed, although `apply` has returned no error.
+    fn is_failure(reply: &Self::Reply) -> bool;
+
+    /// Calls the application. A command that fails leaves the database as it was.
     fn execute(
         &mut self,
         command: Self::Command,
@@ -71,8 +89,14 @@ pub trait Database: BackendTypes {
     /// Commits the batch, without a sync.
     fn commit(&mut self) -> Result<(), String>;
 
-    /// Undoes the batch. Returns whether another attempt at it can succeed.
-    fn abort(&mut self) -> bool;
+    /// Undoes the batch that has failed with `why`. Returns the cause, unless another attempt can succeed.
+    fn abort(&mut self, why: String) -> Result<(), String>;
+
+    /// The size of the database.
+    fn bytes(&self) -> Result<u64, String>;
+
+    /// Prepares an export of the current state, or of a later one.
+    fn export(&self) -> Result<ExportJob, String>;
 
     /// The state as of now, for reads while further batches are applied. `None`: they must use `self`.
     fn view(&self) -> Option<Self>;

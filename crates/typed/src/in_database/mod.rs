@@ -15,13 +15,14 @@ use crate::replica::{Execute, Output, Replica};
 use crate::rows::Key;
 use crate::state::State;
 use crate::stored::needs_newer_program;
-use database::{Conditions, Database, Syncer};
-use driftless_machine::{Durable, Failure, Snapshot, SyncJob};
+use database::{Behaviour, Conditions, Database, Syncer};
+use driftless_machine::{Durable, ExportedState, Failure, Snapshot, SyncJob};
+use driftless_node::codec::Version;
 use std::io::{self, Read};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
-use stored_rows::{Progress, load, save};
+use stored_rows::{Progress, load, save, take_position};
 
 /// The [`Backend::Store`](crate::Backend) of a [`Database`].
 pub struct InDatabase<A: Database> {
@@ -71,7 +72,7 @@ impl<A: Database> Execute<A> for InDatabase<A> {
         let earlier_events = context.held.as_ref().map_or(0, |events| events.len());
         let conditions = conditions(context.agenda, context.step);
         let outcome = app.execute(command, context, conditions)?;
-        if outcome.is_err() {
+        if outcome.as_ref().map_or(true, A::is_failure) {
             context.agenda.roll_back(savepoint);
             context.held.iter_mut().for_each(|events| events.truncate(earlier_events));
             context.inspected.iter_mut().for_each(Vec::clear);
@@ -115,13 +116,23 @@ impl<A: Database> Store<A> for InDatabase<A> {
         A::check_file(file)
     }
 
+    fn export(state: &State<A>) -> Result<Option<ExportedState>, String> {
+        let job =
+            state.read(|replica| replica.app.export()).map_err(|error| error.to_string())??;
+        Ok(job(&Key::Position.encode())?.map(|(content, row)| ExportedState {
+            position: take_position(&mut &row[..]).unwrap_or_default(),
+            content,
+        }))
+    }
+
     fn open(&mut self, state: &Arc<State<A>>, directory: Option<&Path>) -> Result<Durable, String> {
         self.state = Some(state.clone());
         change(state, |replica| {
             self.syncer = replica.app.open(directory)?;
+            note_bytes(state, &replica.app);
             match load(replica)? {
                 Progress::At(durable) => return Ok(durable),
-                // The member still has the snapshot, and restores it again.
+                // The member still has the snapshot, and restores it again, unless a tool has emptied the position.
                 Progress::Restored => replica.app.clear()?,
                 // This may be the only copy of the data, so it is set aside.
                 Progress::Unknown => {
@@ -137,7 +148,11 @@ impl<A: Database> Store<A> for InDatabase<A> {
     }
 
     fn sync_job(&self) -> Option<SyncJob> {
-        self.syncer.clone().map(|sync| Box::new(move || sync()) as SyncJob)
+        let sync = self.syncer.clone()?;
+        if let Some(state) = &self.state {
+            let _ = state.read(|replica| note_bytes(state, &replica.app));
+        }
+        Some(Box::new(move || sync()))
     }
 
     fn apply(
@@ -146,23 +161,27 @@ impl<A: Database> Store<A> for InDatabase<A> {
         work: Work<'_>,
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure> {
-        while let Err(failure) = apply_once(replica, &work, output) {
-            if !replica.app.abort() {
-                return Err(failure);
-            }
+        while let Err(Failure { command, why }) = apply_once(replica, &work, output) {
+            replica.app.abort(why).map_err(|why| Failure { command, why })?;
             load(replica).map_err(of_batch)?;
         }
         Ok(())
     }
 
     fn freeze(&mut self, state: &Arc<State<A>>, purpose: Purpose) -> Box<dyn Snapshot> {
-        let frozen = state.read(|Replica { app, steps, agenda, .. }| match purpose {
-            Purpose::Snapshot => Ok((Vec::new(), app.snapshot()?)),
-            Purpose::Comparison => {
-                Ok((fingerprint(&(steps, agenda))?.to_le_bytes().to_vec(), app.data_to_compare()?))
-            }
+        let frozen = state.read(|Replica { app, steps, agenda, .. }| {
+            note_bytes(state, app);
+            Ok(match purpose {
+                Purpose::Snapshot => (Vec::new(), app.snapshot()?),
+                Purpose::Comparison => {
+                    (fingerprint(&(steps, agenda))?.to_le_bytes().to_vec(), app.data_to_compare()?)
+                }
+            })
         });
-        Box::new(Frozen(frozen.unwrap_or_else(|error| Err(error.to_string()))))
+        Box::new(Frozen {
+            parts: frozen.unwrap_or_else(|error| Err(error.to_string())),
+            compared: (purpose == Purpose::Comparison).then(|| Arc::downgrade(state)),
+        })
     }
 
     fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), String> {
@@ -171,6 +190,7 @@ impl<A: Database> Store<A> for InDatabase<A> {
         received.map_err(|error| error.to_string())??;
         change(state, |replica| {
             replica.app.install()?;
+            note_bytes(state, &replica.app);
             load(replica).map(drop)
         })
     }
@@ -178,11 +198,13 @@ impl<A: Database> Store<A> for InDatabase<A> {
 
 fn apply_once<A: Database>(
     replica: &mut Replica<A>,
-    Work { batch, version, ticks, .. }: &Work<'_>,
+    Work { batch, version, protocol, ticks, .. }: &Work<'_>,
     output: &mut Output<'_, A>,
 ) -> Result<(), Failure> {
     output.begin_transaction();
-    replica.app.begin().map_err(of_batch)?;
+    let behaviour =
+        if *protocol >= Version::RELEASE_0_3 { Behaviour::Release03 } else { Behaviour::Release02 };
+    replica.app.begin(behaviour).map_err(of_batch)?;
 
     // An agreement begins a batch, so all members migrate at the same entry.
     replica.version = replica.version.max(*version);
@@ -209,6 +231,12 @@ fn conditions<C>(agenda: &Agenda<C>, step: u64) -> Conditions {
     }
 }
 
+fn note_bytes<A: Database>(state: &State<A>, app: &A) {
+    if let Ok(bytes) = app.bytes() {
+        state.facts.lock().bytes = bytes as usize;
+    }
+}
+
 fn of_batch(why: String) -> Failure {
     Failure { command: None, why }
 }
@@ -223,13 +251,28 @@ fn change<A: Database, T>(
     changed.inspect_err(|why| *locked = Err(why.clone()))
 }
 
-/// The bytes of the library, and then those of the database.
-struct Frozen(Result<(Vec<u8>, Box<dyn Snapshot>), String>);
+struct Frozen<A: Database> {
+    /// The bytes of the library, and then those of the database.
+    parts: Result<(Vec<u8>, Box<dyn Snapshot>), String>,
+    /// In a comparison: the state whose verdict shows a failure.
+    compared: Option<Weak<State<A>>>,
+}
 
-impl Snapshot for Frozen {
+impl<A: Database> Snapshot for Frozen<A> {
     fn read_chunk(&mut self, bytes_max: usize, out: &mut Vec<u8>) -> io::Result<()> {
-        let (first, rest) = self.0.as_mut().map_err(|why| io::Error::other(why.clone()))?;
-        out.append(first);
-        rest.read_chunk(bytes_max, out)
+        let start = out.len();
+        let result = match &mut self.parts {
+            Ok((first, rest)) => {
+                out.append(first);
+                rest.read_chunk(bytes_max, out)
+            }
+            Err(why) => Err(io::Error::other(why.clone())),
+        };
+
+        let has_ended = result.is_err() || out.len() == start;
+        if has_ended && let Some(state) = self.compared.as_ref().and_then(Weak::upgrade) {
+            state.facts.lock().comparison_error = result.as_ref().err().map(ToString::to_string);
+        }
+        result
     }
 }

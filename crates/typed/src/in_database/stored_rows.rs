@@ -66,6 +66,11 @@ fn encode_timer<A: Database>(command: &A::Command) -> Result<Vec<u8>, String> {
     Ok(value)
 }
 
+/// Takes the position from the start of its row.
+pub(super) fn take_position(row: &mut &[u8]) -> Option<AppliedPosition> {
+    Some(AppliedPosition { term: row.try_get_u64_le().ok()?, index: row.try_get_u64_le().ok()? })
+}
+
 /// Replaces the library's part of `replica` with the stored one.
 pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, String> {
     let mut head = Head::default();
@@ -92,8 +97,7 @@ pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, St
             Key::Position if value.is_empty() => progress = Progress::Restored,
             Key::Position if !has_head => progress = Progress::Unknown,
             Key::Position => {
-                let mut number = || value.try_get_u64_le().map_err(|_| damaged());
-                let position = AppliedPosition { term: number()?, index: number()? };
+                let position = take_position(&mut value).ok_or_else(damaged)?;
                 progress =
                     Progress::At(Durable { position, sidecar: Bytes::copy_from_slice(value) });
             }

@@ -91,7 +91,7 @@ impl<A: App> Store<A> for InMemory<A> {
         work: Work<'_>,
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure> {
-        let Work { batch, version, mut ticks, has_checks } = work;
+        let Work { batch, version, mut ticks, has_checks, .. } = work;
         replica.apply::<Self>(version, &ticks, batch.commands, output)?;
         if !has_checks {
             return Ok(());

@@ -139,7 +139,9 @@ impl Caller {
 
     /// No longer repeats a call. It may still be applied.
     pub fn cancel(&mut self, key: u64) {
-        self.remove(key);
+        if let Some(Call { wish: Some(Wish::Query(_)), .. }) = self.remove(key) {
+            self.link.cancel_query(key);
+        }
     }
 
     /// The number and the address of the connection that should exist. The methods below refer to it.

@@ -92,6 +92,12 @@ pub(super) enum Outcome {
     Refused(CallError),
 }
 
+impl Connection {
+    fn interrupts_queries(&self) -> bool {
+        self.welcome.as_ref().is_some_and(|welcome| welcome.interrupts_queries)
+    }
+}
+
 impl Link {
     pub(super) fn new(cluster: u64, addresses: Vec<String>) -> Self {
         let route = Route::new(addresses);
@@ -216,8 +222,28 @@ impl Link {
         let query_deadline = matches!(request, Request::Query(_)).then_some(deadline);
         let attempt = Attempt { call, bytes, sent_at: now, wait_us, query_deadline };
         let number = it.attempts.insert(attempt) as u32;
+        let request = match request {
+            Request::Query(query) if it.interrupts_queries() => {
+                Request::TimedQuery(Duration::from_micros(deadline.since(now)), query)
+            }
+            request => request,
+        };
         Frame::put(&mut it.output, number, |out| request.put(Duration::from_micros(wait_us), out));
         wait_us < member_wait_us
+    }
+
+    /// Tells the member that nobody waits for the query of `call` any more.
+    pub(super) fn cancel_query(&mut self, call: u64) {
+        let Some(it) = self.connection.as_mut().filter(|it| it.interrupts_queries()) else {
+            return;
+        };
+        for (number, attempt) in &mut it.attempts {
+            if attempt.call == call && attempt.query_deadline.take().is_some() {
+                Frame::put(&mut it.output, number as u32, |out| {
+                    Request::Cancel.put(Duration::ZERO, out);
+                });
+            }
+        }
     }
 
     /// Bytes have arrived on the connection.

@@ -28,6 +28,8 @@ const OPEN_PLAIN: u8 = 4;
 const POSITION: u8 = 5;
 const WAIT: u8 = 6;
 const WAIT_WITH_MARK: u8 = 7;
+const TIMED_QUERY: u8 = 8;
+const CANCEL: u8 = 9;
 
 /// The body of the first frame.
 pub fn hello(cluster: u64) -> Vec<u8> {
@@ -57,6 +59,9 @@ pub(super) struct Welcome {
     /// `None` on a stream, whose connection has the identity of the host.
     #[serde(default)]
     pub(super) identity: Option<ClusterIdentity>,
+    /// Whether the member knows [`Request::TimedQuery`] and [`Request::Cancel`], which 0.2.0 does not.
+    #[serde(default)]
+    pub(super) interrupts_queries: bool,
 }
 
 /// A [`Lineage`], as members and hosts send it.
@@ -97,6 +102,10 @@ pub enum Request<'a> {
     Call(Origin, &'a [u8]),
     /// An encoded query.
     Query(&'a [u8]),
+    /// An encoded query, and the time after which its caller gives up.
+    TimedQuery(Duration, &'a [u8]),
+    /// The caller of the query with the number of this frame has given up. Only that query gets an answer.
+    Cancel,
     /// The last step, as a delivery without events.
     Position,
     /// The next delivery after a step with this mark, for a topic. The mark 0 is not checked.
@@ -115,6 +124,11 @@ impl<'a> Request<'a> {
                 origin.put(out);
             }
             Self::Query(_) => out.put_u8(QUERY),
+            Self::TimedQuery(limit, _) => {
+                out.put_u8(TIMED_QUERY);
+                out.put_u32_le(limit.as_micros().div_ceil(1000).try_into().unwrap_or(u32::MAX));
+            }
+            Self::Cancel => out.put_u8(CANCEL),
             Self::Position => out.put_u8(POSITION),
             Self::Wait(after, mark, _) => {
                 out.put_u8(if mark == 0 { WAIT } else { WAIT_WITH_MARK });
@@ -133,6 +147,10 @@ impl<'a> Request<'a> {
             OPEN_PLAIN if body.is_empty() => Self::OpenPlain,
             CALL => Self::Call(Origin::take(&mut body)?, body),
             QUERY => Self::Query(body),
+            TIMED_QUERY => {
+                Self::TimedQuery(Duration::from_millis(body.try_get_u32_le().ok()?.into()), body)
+            }
+            CANCEL if body.is_empty() => Self::Cancel,
             POSITION if body.is_empty() => Self::Position,
             WAIT => Self::Wait(body.try_get_u64_le().ok()?, 0, body),
             WAIT_WITH_MARK => {
@@ -147,8 +165,11 @@ impl<'a> Request<'a> {
     /// The encoded command or query, or the topic.
     pub(crate) fn value(self) -> &'a [u8] {
         match self {
-            Self::Open | Self::OpenPlain | Self::Position => &[],
-            Self::Call(_, value) | Self::Query(value) | Self::Wait(.., value) => value,
+            Self::Open | Self::OpenPlain | Self::Position | Self::Cancel => &[],
+            Self::Call(_, value)
+            | Self::Query(value)
+            | Self::TimedQuery(_, value)
+            | Self::Wait(.., value) => value,
         }
     }
 }

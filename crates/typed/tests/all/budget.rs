@@ -132,8 +132,8 @@ fn a_large_event_reaches_a_crowd_of_slow_subscribers_and_delays_no_small_result(
             send(port, now, light, Some(Request::Wait(tick, 0, b"small")), member);
             assert!(read_all(port, now, light, member) > 100, "seed {seed}");
             send(port, now, light, Some(Request::Query(&[])), member);
-            assert!(port.next_query(now, member).is_some(), "seed {seed}");
-            port.query_done(now, Ok("answer".into()), member);
+            let query = port.next_query(now, member).unwrap_or_else(|| panic!("seed {seed}"));
+            port.query_done(now, query.ticket, Ok("answer".into()), member);
             assert!(!budget.is_full(), "seed {seed}");
             if slow.iter().all(|(_, _, bytes)| *bytes > event_bytes) {
                 break;

@@ -10,6 +10,7 @@ mod sharing;
 mod waiters;
 
 pub use output::Budget;
+pub use queries::Query;
 
 use self::{output::Output, queries::Queries, waiters::Waiters};
 use super::window::Window;
@@ -19,6 +20,7 @@ use crate::agenda::micros;
 use crate::entry::{ClientAddress, Entry, Origin, failed, succeeded};
 use crate::error::{CallError, command_error, read_error, unavailable};
 use crate::feed::{Cursor, Delivery};
+use crate::interrupt::Interrupt;
 use bytes::{Bytes, BytesMut};
 use driftless_node::codec::Versions;
 use driftless_node::raft::{NodeId, Time};
@@ -64,6 +66,10 @@ pub trait PortMember {
     fn wake_queries(&mut self);
     /// Whether a query has the state, and does not wait for its lock.
     fn is_answering(&self) -> bool;
+    /// Leaves the running query its thread, and uses another one for further queries. Returns false if they cannot run beside it.
+    fn overtake_query(&mut self) -> bool {
+        false
+    }
     /// The port has ended a connection.
     fn hang_up(&mut self, connection: u64);
 }
@@ -115,6 +121,8 @@ struct Connection {
     output: Output,
     window: Window,
     stage: Stage,
+    /// The interrupts of its unanswered queries, by their numbers.
+    queries: BTreeMap<u32, Interrupt>,
     /// Whether it is not read, until it has room again.
     is_paused: bool,
     is_starved: bool,
@@ -144,7 +152,8 @@ struct Pending {
 /// The step that follows the member's answer.
 enum Next {
     Reply,
-    Query(Bytes),
+    /// With the time at which its caller gives up.
+    Query(Bytes, Time),
     Position,
     Wait(u64, u64, Bytes),
     Propose(Admitted),
@@ -178,10 +187,18 @@ impl Port {
     /// A client has connected. Returns the ID of its connection.
     pub fn open(&mut self) -> u64 {
         self.opened += 1;
-        let (input, window, is_paused, is_starved, held_up_ticks) = Default::default();
+        let (input, window, queries, is_paused, is_starved, held_up_ticks) = Default::default();
         let (output, stage) = (Output::new(self.budget.clone()), Stage::Greeting);
-        let connection =
-            Connection { input, output, window, stage, is_paused, is_starved, held_up_ticks };
+        let connection = Connection {
+            input,
+            output,
+            window,
+            stage,
+            queries,
+            is_paused,
+            is_starved,
+            held_up_ticks,
+        };
         self.connections.insert(self.opened, connection);
         self.opened
     }
@@ -271,10 +288,15 @@ impl Port {
                 Ok(Bytes::new())
             }
             (_, Err(error)) => Err(read_error(error)),
-            (Next::Query(query), Ok(_)) => {
-                let Some((id, _)) = from else { return self.finish(now, ticket, None, member) };
-                self.queries.add(id, ticket, query);
-                return member.wake_queries();
+            (Next::Query(encoded, ends_at), Ok(_)) => {
+                let Some(from) = from else { return self.finish(now, ticket, None, member) };
+                let interrupt = self.interrupt_of(from);
+                return self.add_query(
+                    now,
+                    from.0,
+                    Query { ticket, encoded, interrupt, ends_at },
+                    member,
+                );
             }
             (Next::Position, Ok(_)) => Ok(delivered(&member.cursor(&[], None).take())),
             (Next::Wait(after, mark, topic), Ok(_)) => {
@@ -374,6 +396,7 @@ impl Port {
             checks_marks: true,
             is_elsewhere: false,
             identity: member.lineage().map(Into::into),
+            interrupts_queries: true,
         };
         succeeded(&welcome).expect("it has numbers and texts")
     }
@@ -393,7 +416,12 @@ impl Port {
         body: &Bytes,
         member: &mut impl PortMember,
     ) {
-        let planned = self.plan(body, member);
+        let request = Request::decode(body);
+        if let Some((Request::Cancel, _)) = request {
+            return self.interrupt_of((id, number)).raise();
+        }
+
+        let planned = self.plan(now, request, body, member);
         let units = self.units(body.len());
         let connection = self.connections.get_mut(&id).expect("it has sent a frame");
         match planned {
@@ -401,6 +429,9 @@ impl Port {
             Ok((entry, next, wait)) => {
                 let (bytes, deadline) = (body.len(), now.after(micros(wait.min(WAIT_MAX))));
                 connection.window.add(bytes);
+                if let Next::Query(..) = next {
+                    connection.queries.insert(number, Interrupt::default());
+                }
                 self.pending_units += units;
                 let pending = Pending { from: Some((id, number)), bytes, deadline, next };
                 member.request(Ticket(self.pending.insert(pending)), entry, deadline);
@@ -408,9 +439,16 @@ impl Port {
         }
     }
 
+    /// The interrupt of a query of an open connection. That of an answered query has no effect.
+    fn interrupt_of(&self, (id, number): (u64, u32)) -> Interrupt {
+        self.connections[&id].queries.get(&number).cloned().unwrap_or_default()
+    }
+
     /// Returns the request to the member, the step that follows, and the time limit.
     fn plan(
         &self,
+        now: Time,
+        request: Option<(Request<'_>, Duration)>,
         body: &Bytes,
         member: &impl PortMember,
     ) -> Result<(Option<Bytes>, Next, Duration), CallError> {
@@ -418,10 +456,14 @@ impl Port {
             return Err(CallError::Busy);
         }
         let unknown = || CallError::Invalid("the member does not know this kind of request".into());
-        let (request, wait) = Request::decode(body).ok_or_else(unknown)?;
+        let (request, wait) = request.ok_or_else(unknown)?;
         let value = body.slice_ref(request.value());
         Ok(match request {
-            Request::Query(_) => (None, Next::Query(value), wait),
+            Request::Query(_) => (None, Next::Query(value, Time(u64::MAX)), wait),
+            Request::TimedQuery(limit, _) => {
+                (None, Next::Query(value, now.after(micros(limit))), wait)
+            }
+            Request::Cancel => unreachable!("it needs no plan"),
             Request::Position => (None, Next::Position, wait),
             Request::Wait(after, mark, _) => (None, Next::Wait(after, mark, value), wait),
             Request::Call(origin, _) => {
@@ -477,6 +519,7 @@ impl Port {
         let Some((id, number)) = from else { return };
         self.pending_units -= self.units(bytes);
         if let Some(connection) = self.connections.get_mut(&id) {
+            connection.queries.remove(&number);
             let result = result.map(|result| result.unwrap_or_else(|error| failed(&error)));
             connection.window.remove(bytes, result.as_ref().map_or(0, Bytes::len));
             if let Some(result) = result {
