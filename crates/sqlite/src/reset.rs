@@ -19,7 +19,13 @@ pub(crate) fn reset(connection: &Connection) -> Result<()> {
         connection.execute_batch("DELETE FROM sqlite_stat4")?;
     }
     // The savepoint makes full-text indexes write what they have in memory.
-    connection.execute_batch("SAVEPOINT reset; RELEASE reset; PRAGMA writable_schema = RESET")?;
+    connection.execute_batch("SAVEPOINT reset; RELEASE reset")?;
+    forget_schema(connection)
+}
+
+/// Also connects to each virtual table again.
+pub(crate) fn forget_schema(connection: &Connection) -> Result<()> {
+    connection.execute_batch("PRAGMA writable_schema = RESET")?;
     connection.flush_prepared_statement_cache();
     Ok(())
 }

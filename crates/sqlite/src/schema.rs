@@ -25,6 +25,10 @@ pub(crate) fn has_own_tables(connection: &Connection) -> Result<bool> {
     connection.table_exists(None, "_driftless_schema")
 }
 
+pub(crate) fn has_virtual_tables(connection: &Connection) -> Result<bool> {
+    connection.prepare("SELECT 1 FROM sqlite_schema WHERE sql LIKE 'CREATE VIRTUAL%'")?.exists([])
+}
+
 pub(crate) fn record_migration(connection: &Connection, version: u32, text: &str) -> Result<()> {
     connection.execute("INSERT INTO _driftless_schema VALUES (?, ?)", (version, text)).map(drop)
 }

@@ -6,6 +6,7 @@ use crate::deferred::DeferredKeys;
 use crate::functions::{self, Inputs};
 use crate::math;
 use crate::program::Program;
+use crate::reset::forget_schema;
 use crate::special::{Special, Upkeep};
 use crate::trouble::{DataError, IndexCheck, MachineFailure, Trouble, UnclearError};
 use driftless_typed::{Behaviour, Conditions, is_interrupted};
@@ -53,6 +54,8 @@ pub(crate) struct Watch {
     has_used_largest_row_id: bool,
     pub(crate) deferred_keys: DeferredKeys,
     pub(crate) upkeep: Upkeep,
+    /// An R-tree that is interrupted in its first use can give wrong rows from then on.
+    was_interrupted: bool,
 }
 
 impl Sql {
@@ -95,6 +98,8 @@ impl Sql {
 
     fn run<T>(&self, text: &str, run: impl FnOnce(&mut Statement<'_>) -> Result<T>) -> Result<T> {
         let connection = self.connection()?.lock();
+        self.recover_from_interrupt()?;
+
         let mut watch = self.watch.lock();
         if let Some(trouble) = &watch.trouble {
             return Err(refused(trouble));
@@ -129,6 +134,13 @@ impl Sql {
                 self.note_in_read(error)
             }
         })
+    }
+
+    pub(crate) fn recover_from_interrupt(&self) -> Result<()> {
+        if !is_interrupted() && std::mem::take(&mut self.watch.lock().was_interrupted) {
+            self.own(forget_schema)?;
+        }
+        Ok(())
     }
 
     fn run_special(&self, connection: &Connection, special: Special, text: &str) -> Result<()> {
@@ -199,7 +211,15 @@ impl Sql {
         let closed = Self::closed();
         let watch = closed.watch.clone();
         connection.set_prepared_statement_cache_capacity(CACHED_STATEMENTS);
-        connection.progress_handler(INSTRUCTIONS_PER_LOOK, Some(is_interrupted))?;
+        let of_progress = watch.clone();
+        let look = move || {
+            let is_interrupted = is_interrupted();
+            if is_interrupted {
+                of_progress.lock().was_interrupted = true;
+            }
+            is_interrupted
+        };
+        connection.progress_handler(INSTRUCTIONS_PER_LOOK, Some(look))?;
         connection.authorizer(Some(move |context: AuthContext<'_>| {
             let mut watch = watch.lock();
             watch.deferred_keys.note(context.action);

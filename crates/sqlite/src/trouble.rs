@@ -12,10 +12,11 @@ use std::time::Instant;
 /// who repeats a failing request would use up the member's time.
 const TRUST_FACTOR: u32 = 20;
 
-/// The virtual tables whose check does not depend on other tables. FTS3 and FTS4 also compare an external content.
+/// The virtual tables whose check fails only for damage. That of FTS4 also depends on an external content and on compression.
 const CHECK_EACH_INDEX: &str = "
-    SELECT format('PRAGMA quick_check(%Q)', name) FROM sqlite_schema
-    WHERE sql LIKE 'CREATE VIRTUAL%' AND NOT (sql LIKE '%fts4%' AND sql LIKE '%content%=%')";
+    SELECT format('PRAGMA quick_check(%Q)', name)
+    FROM (SELECT name, replace(sql, ' ', '') AS text FROM sqlite_schema WHERE sql LIKE 'CREATE VIRTUAL%')
+    WHERE NOT (text LIKE '%fts4%' AND (text LIKE '%content=%' OR text LIKE '%compress=%'))";
 
 /// Why the transaction or the read cannot continue.
 #[derive(Clone, Debug)]
@@ -89,7 +90,8 @@ impl Trouble {
 impl DataError {
     pub(crate) fn of_sequence() -> Self {
         Self(
-            "an AUTOINCREMENT column has used its largest number: lower it in sqlite_sequence"
+            "an AUTOINCREMENT column has used its largest number: lower it in sqlite_sequence; or a full-text \
+             index has too many segments: run its command 'optimize'"
                 .into(),
         )
     }
@@ -132,11 +134,11 @@ impl IndexCheck {
                 Ok(findings) => return Ok(Some(findings.join("; "))),
                 Err(error) => match Trouble::of(&error) {
                     // This program lacks the module of that table, so no statement has used it.
-                    None => {}
+                    None if !is_interrupted() => {}
                     Some(Trouble::Unclear(UnclearError::VirtualTable(why))) => {
                         return Ok(Some(why));
                     }
-                    Some(_) => return Err(error),
+                    _ => return Err(error),
                 },
             }
         }

@@ -33,6 +33,7 @@ pub(crate) struct Writer {
     pub(crate) views: Arc<Views>,
     files: Arc<Files>,
     program: Program,
+    has_virtual_tables: bool,
     /// Whether the connection was [`reset`] in a transaction that was not undone.
     is_reset: bool,
     /// Whether a command has asked for the free pages, and some remain.
@@ -109,6 +110,7 @@ impl Writer {
             views,
             files: files.clone(),
             program,
+            has_virtual_tables: false,
             is_reset: false,
             returns_free_pages: false,
             batch: Attempts::default(),
@@ -124,6 +126,7 @@ impl Writer {
         sql.has_old_schema = sql.version() < self.program.version();
         sql.add_functions(self.program, sql.version())?;
 
+        self.has_virtual_tables = sql.own(schema::has_virtual_tables)?;
         let in_schema = sql.own(schema::functions_in_schema)?;
         sql.inputs.lock().in_schema = in_schema;
         sql.own(|connection| {
@@ -159,6 +162,7 @@ impl Writer {
     pub(crate) fn begin(&mut self, behaviour: Behaviour) -> Result<(), String> {
         self.files.check()?;
         self.sql.take_trouble();
+        self.checked(self.sql.recover_from_interrupt())?;
         self.checked(self.sql.execute_own("/* own */ BEGIN IMMEDIATE", []))?;
         if behaviour == Behaviour::Release03 && !self.is_reset {
             self.reset()?;
@@ -207,11 +211,14 @@ impl Writer {
             Ok(reply)
         });
         check(&self.sql, &self.files)?;
-        self.batch.step = None;
 
         if outcome.as_ref().map_or(true, is_failure) {
             self.checked(self.sql.execute_own("/* own */ ROLLBACK TO command", []))?;
+        } else if self.has_virtual_tables {
+            // A full-text index writes at the next savepoint, and an error there belongs to this command.
+            self.checked(self.sql.execute_own("/* own */ SAVEPOINT flush", []))?;
         }
+        self.batch.step = None;
         self.checked(self.sql.execute_own("/* own */ RELEASE command", []))?;
 
         let mut watch = self.sql.watch.lock();

@@ -7,23 +7,28 @@ use std::time::Duration;
 
 thread_local!(static OF_THREAD: RefCell<Option<Interrupt>> = const { RefCell::new(None) });
 
-/// The signal for one read. Its clones share it.
+/// The signal for one read, with the instant from which it is raised. Its clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct Interrupt(Arc<OnceLock<Stopwatch>>);
 
 impl Interrupt {
     /// Asks the read to end.
     pub fn raise(&self) {
-        self.0.get_or_init(Stopwatch::now);
+        self.raise_in(Duration::ZERO);
+    }
+
+    /// Only the first call has an effect.
+    pub(crate) fn raise_in(&self, delay: Duration) {
+        self.0.get_or_init(|| Stopwatch::now() + delay);
     }
 
     /// Whether the read should end.
     pub fn is_raised(&self) -> bool {
-        self.0.get().is_some()
+        self.raised_for().is_some()
     }
 
     pub(crate) fn raised_for(&self) -> Option<Duration> {
-        self.0.get().map(Stopwatch::elapsed)
+        self.0.get().and_then(|from| Stopwatch::now().checked_duration_since(*from))
     }
 
     /// Lets [`is_interrupted`] follow this signal on this thread, until the result is dropped.

@@ -16,6 +16,9 @@ use std::time::Duration;
 /// A read hangs if it continues for this long after its interrupt.
 const HANGS_AFTER: Duration = Duration::from_secs(5);
 
+/// The time for a query in a database that has no view for it, so that commands and other queries wait.
+const WITHOUT_VIEW: Duration = Duration::from_millis(100);
+
 pub(crate) type AnswerQuery<A> = fn(&A, &[u8], AgreedTime) -> Result<Bytes, CallError>;
 
 /// Reads the state of a [`Typed`](crate::Typed) machine from any thread.
@@ -66,7 +69,10 @@ pub fn read_until<A: Backend, T>(
     interrupt: &Interrupt,
     read: impl FnOnce(&A) -> T,
 ) -> Result<T, CallError> {
-    let result = reader.read(|app| {
+    let result = reader.read_noting_view(|app, has_view| {
+        if has_views::<A>() && !has_view {
+            interrupt.raise_in(WITHOUT_VIEW);
+        }
         let key = reader.state.facts.lock().reads.insert(interrupt.clone());
         let _registered = Registered { state: &reader.state, key };
         let _attached = interrupt.attach();
@@ -107,16 +113,20 @@ impl<A: Backend> Reader<A> {
     /// Reads the state as this member has it now, which may be outdated. Commands wait meanwhile,
     /// if the state is a struct. `read` may itself call this method.
     pub fn read<T>(&self, read: impl FnOnce(&A) -> T) -> Result<T, CallError> {
-        let checked = |app: &A| {
-            let result = read(app);
+        self.read_noting_view(|app, _| read(app))
+    }
+
+    fn read_noting_view<T>(&self, read: impl FnOnce(&A, bool) -> T) -> Result<T, CallError> {
+        let checked = |app: &A, has_view| {
+            let result = read(app, has_view);
             A::Store::check_read(app).map(|()| result).map_err(|why| failed(&why, false))
         };
         let begun = self.state.read(|replica| match A::Store::view(&replica.app) {
             Some(view) => Continue((checked, view)),
-            None => Break(checked(&replica.app)),
+            None => Break(checked(&replica.app, false)),
         });
         match begun? {
-            Continue((checked, view)) => checked(&view),
+            Continue((checked, view)) => checked(&view, true),
             Break(result) => result,
         }
     }

@@ -83,3 +83,24 @@ async fn a_damaged_full_text_index_gives_no_reply_and_is_replaced() {
         await_confirmation(&members[2]).await;
     }
 }
+
+#[tokio::test]
+#[ignore = "long: .ci/run runs it"]
+async fn a_full_text_index_with_too_many_segments_fails_only_its_command() {
+    let cluster = Cluster::of(1);
+    let member: Member = start(&cluster, 1);
+    let tuning = "INSERT INTO search (search, rank) VALUES ('automerge', 0), ('crisismerge', 2000)";
+    run(&member, tuning).await.unwrap();
+
+    for _ in 0..5000 {
+        if let Err(error) = run(&member, "INSERT INTO search VALUES ('a word')").await {
+            assert!(
+                matches!(&error, CallError::Failed(why) if why.contains("too many segments")),
+                "{error}"
+            );
+            run(&member, "INSERT INTO numbers VALUES (1, 1)").await.unwrap();
+            return;
+        }
+    }
+    panic!("the index has never had too many segments");
+}

@@ -165,3 +165,45 @@ async fn a_long_read_leaves_the_executor_free_and_ends_with_its_time_or_its_call
     let count = member.read_on_thread(|sql| rows(sql, "SELECT count(*) FROM numbers")).await;
     assert_eq!(count.unwrap().unwrap(), "2");
 }
+
+#[tokio::test]
+#[ignore = "long: .ci/run runs it"]
+async fn a_long_read_blocks_nothing_while_the_wal_is_overgrown() {
+    let cluster = Cluster::of(1);
+    let member: Member = builder(&cluster, 1).start().unwrap().handle();
+    run(&member, "SELECT 1").await.unwrap();
+    let patient = member.with_timeout(HOUR);
+    let (sender, has_begun) = tokio::sync::oneshot::channel();
+    let first = tokio::spawn(async move {
+        let read = move |sql: &Sqlite<_>| {
+            sender.send(()).unwrap();
+            while rows(sql, "SELECT 1").is_ok() {
+                std::thread::sleep(Duration::from_millis(10));
+            }
+        };
+        patient.read_on_thread(read).await
+    });
+    has_begun.await.unwrap();
+
+    let endless = async || {
+        member
+            .with_timeout(Duration::from_secs(1))
+            .read_on_thread(|sql| rows(sql, ENDLESS).ok())
+            .await
+    };
+    for _ in 0..15 {
+        run(&member, "INSERT INTO numbers VALUES (NULL, zeroblob(10000000))").await.unwrap();
+    }
+    eventually_async("a long read is refused", async || {
+        (endless().await == Err(CallError::Busy)).then_some(())
+    })
+    .await;
+    assert_eq!(run(&member, "SELECT count(*) FROM places, search").await.unwrap(), "0");
+
+    first.abort();
+    eventually_async("a long read gets its time", async || {
+        run(&member, "INSERT INTO numbers VALUES (NULL, 0)").await.unwrap();
+        matches!(endless().await, Err(CallError::Unavailable { .. })).then_some(())
+    })
+    .await;
+}
