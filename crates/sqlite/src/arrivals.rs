@@ -1,5 +1,6 @@
 //! Databases that arrive from elsewhere: the copy of another member, an export, or a database from before the cluster.
 
+use crate::catalogue::texts;
 use crate::error::Result;
 use crate::files::{Files, remove, with_suffix};
 use crate::math;
@@ -41,10 +42,8 @@ pub(crate) fn check_existing(file: &Path, program: Program) -> Result<()> {
     )?;
     math::add(&connection)?;
     // The full check also reads the indexes, which may need a collation or a function of another program.
-    let findings = match schema::texts(&connection, "PRAGMA integrity_check(1)") {
-        Err(error) if Trouble::of(&error).is_none() => {
-            schema::texts(&connection, "PRAGMA quick_check(1)")
-        }
+    let findings = match texts(&connection, "PRAGMA integrity_check(1)") {
+        Err(error) if Trouble::of(&error).is_none() => texts(&connection, "PRAGMA quick_check(1)"),
         findings => findings,
     };
     let problem = findings.map(|mut it| it.pop().filter(|it| it != "ok"));

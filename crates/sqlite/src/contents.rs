@@ -1,7 +1,7 @@
 //! The bytes by which members compare their databases: the schema, and the rows of each table in the order of their keys.
 //! The files themselves differ, because the members cut the log into different batches.
 
-use crate::schema::OF_APPLICATION;
+use crate::catalogue::OF_APPLICATION;
 use crate::trouble::{MachineFailure, Trouble};
 use crate::views::View;
 use driftless_machine::Snapshot;

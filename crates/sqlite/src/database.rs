@@ -24,13 +24,14 @@ impl<D: SqlApp> Backend for Sqlite<D> {
 }
 
 impl<D: SqlApp> Sqlite<D> {
+    const PROGRAM: Program = Program { schema: D::SCHEMA, functions: D::FUNCTIONS };
+
     /// Closes the database, lets `change` work on its files, and opens it.
     fn reopen(&mut self, change: fn(&Files) -> std::io::Result<()>) -> Result<(), String> {
         let files = self.files()?.clone();
         self.role = Role::Closed(Sql::closed());
-        let opened = change(&files)
-            .map_err(Into::into)
-            .and_then(|()| Writer::open(&files, Program::of::<D>()));
+        let opened =
+            change(&files).map_err(Into::into).and_then(|()| Writer::open(&files, Self::PROGRAM));
         let writer = opened.map_err(|error| format!("{}: {error}", files.database().display()))?;
         self.role = Role::Writer(Box::new(writer));
         Ok(())
@@ -46,7 +47,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
     }
 
     fn open(&mut self, directory: Option<&Path>) -> Result<Option<Syncer>, String> {
-        schema::rehearse(Program::of::<D>())?;
+        schema::rehearse(Self::PROGRAM)?;
         if self.files.is_none() {
             let files =
                 directory.map_or_else(|| Files::temporary(Durability::None), Files::in_directory);
@@ -170,7 +171,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
     }
 
     fn receive(&self, snapshot: &mut dyn Read, emptied: &[u8]) -> Result<(), String> {
-        arrivals::receive(self.files()?, snapshot, emptied, Program::of::<D>())
+        arrivals::receive(self.files()?, snapshot, emptied, Self::PROGRAM)
             .map_err(|error| format!("the snapshot cannot become the database: {error}"))
     }
 
@@ -179,6 +180,6 @@ impl<D: SqlApp> Database for Sqlite<D> {
     }
 
     fn check_file(file: &Path) -> Result<(), String> {
-        arrivals::check_existing(file, Program::of::<D>()).map_err(|error| error.to_string())
+        arrivals::check_existing(file, Self::PROGRAM).map_err(|error| error.to_string())
     }
 }

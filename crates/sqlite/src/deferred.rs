@@ -1,7 +1,7 @@
 //! Foreign keys that SQLite would check only at the commit. That is too late, because each member has other commands in
 //! its transaction. So a command checks them at its end, if its statements can have changed one of their tables.
 
-use crate::schema::texts;
+use crate::catalogue::texts;
 use rusqlite::hooks::AuthAction::{self, Delete, Insert, Update};
 use rusqlite::{Connection, Result};
 use std::collections::{BTreeSet, HashMap};

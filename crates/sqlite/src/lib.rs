@@ -43,7 +43,7 @@
 // | `reset.rs`, `deferred.rs` | keep them independent of the start of a member, and of its batches |
 // | `sqlite.rs`, `database.rs` | the state, and its boundary to `driftless-typed` |
 // | `writer.rs`, `views.rs` | the transactions of batches, and those of reads |
-// | `schema.rs` | migrations |
+// | `schema.rs`, `catalogue.rs` | migrations, and the objects of a schema |
 // | `files.rs`, `wal.rs`, `full_disk.rs` | the files of a member, their syncs and their size |
 // | `pages.rs`, `export.rs`, `contents.rs` | copies of the database for members and for operators, and the bytes by which members compare it |
 // | `arrivals.rs` | a database from another member, or from before the cluster |
@@ -54,6 +54,7 @@
 mod app;
 mod arrivals;
 mod authorizer;
+mod catalogue;
 mod contents;
 mod database;
 mod deferred;

@@ -1,7 +1,6 @@
 //! The schema and the SQL functions of an application.
 
-use crate::app::SqlApp;
-use crate::schema::texts;
+use crate::catalogue::texts;
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Error, Result};
@@ -16,14 +15,14 @@ const EXPLAIN_EACH_USE: &str = "
     UNION ALL
     SELECT format('EXPLAIN SELECT * FROM \"%w\"', name) FROM sqlite_schema WHERE type = 'view'";
 
-/// A function that an application adds to SQL: see [`SqlApp::FUNCTIONS`].
+/// A function that an application adds to SQL: see [`SqlApp::FUNCTIONS`](crate::SqlApp::FUNCTIONS).
 #[derive(Clone, Copy, Debug)]
 pub struct Function {
     /// Its name in statements.
     pub name: &'static str,
     /// The number of its arguments.
     pub arguments: u8,
-    /// The entry of [`SqlApp::SCHEMA`] from which on commands and migrations can call it.
+    /// The entry of [`SqlApp::SCHEMA`](crate::SqlApp::SCHEMA) from which on commands and migrations can call it.
     pub since: u32,
     /// Computes its result, which may depend only on the arguments. An error fails the statement.
     pub call: fn(&Context<'_>) -> crate::error::Result<Value>,
@@ -36,10 +35,6 @@ pub(crate) struct Program {
 }
 
 impl Program {
-    pub(crate) fn of<D: SqlApp>() -> Self {
-        Self { schema: D::SCHEMA, functions: D::FUNCTIONS }
-    }
-
     pub(crate) fn version(self) -> u32 {
         self.schema.len() as u32 - 1
     }

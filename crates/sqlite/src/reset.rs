@@ -1,6 +1,6 @@
 //! Removes what makes a connection that lives on compute differently from one that was just opened.
 
-use crate::schema::{OF_APPLICATION, texts};
+use crate::catalogue::{OF_APPLICATION, texts};
 use crate::trouble::Trouble;
 use rusqlite::{Connection, Result};
 

@@ -1,6 +1,7 @@
 //! The library's tables, and the migrations of the application's schema.
 
 use crate::authorizer::Author;
+use crate::catalogue::{OF_APPLICATION, texts};
 use crate::functions::{Inputs, refuse_current_time};
 use crate::program::{Program, is_call_in_schema};
 use crate::reset::{numbered_columns, rename_random_columns, reset};
@@ -15,10 +16,6 @@ use std::collections::BTreeSet;
 pub(crate) const CREATE_OWN_TABLES: &str = "
     CREATE TABLE IF NOT EXISTS _driftless (key BLOB PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
     CREATE TABLE IF NOT EXISTS _driftless_schema (version INTEGER PRIMARY KEY, sql TEXT NOT NULL);";
-
-/// The condition for the objects of the application in `sqlite_schema`.
-pub(crate) const OF_APPLICATION: &str =
-    "tbl_name NOT GLOB '_driftless*' AND s.name NOT GLOB 'sqlite_*'";
 
 /// Whether a member has created or adopted this database.
 pub(crate) fn has_own_tables(connection: &Connection) -> Result<bool> {
@@ -193,8 +190,4 @@ pub(crate) fn parts(connection: &Connection) -> Result<BTreeSet<String>> {
          WHERE s.type = 'table' AND {OF_APPLICATION}"
     );
     texts(connection, &statement).map(BTreeSet::from_iter)
-}
-
-pub(crate) fn texts(connection: &Connection, statement: &str) -> Result<Vec<String>> {
-    connection.prepare(statement)?.query_map([], |row| row.get(0))?.collect()
 }

@@ -8,6 +8,7 @@ use crate::math;
 use crate::program::Program;
 use crate::reset::forget_schema;
 use crate::special::{Special, Upkeep};
+use crate::trouble::INSTRUCTIONS_PER_LOOK;
 use crate::trouble::{DataError, IndexCheck, MachineFailure, Trouble, UnclearError};
 use driftless_typed::{Behaviour, Conditions, is_interrupted};
 use parking_lot::{Mutex, ReentrantMutex};
@@ -18,8 +19,6 @@ use std::fmt;
 use std::sync::Arc;
 
 const CACHED_STATEMENTS: usize = 256;
-/// A read looks for its interrupt after this many instructions of SQLite.
-pub(crate) const INSTRUCTIONS_PER_LOOK: i32 = 1000;
 
 /// Runs statements on the database: within the transaction of a command, or on one state for a read.
 ///

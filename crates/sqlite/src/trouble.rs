@@ -1,13 +1,14 @@
 //! The errors that end a transaction or a read. Only those that all members have may become a reply.
 
-use crate::schema::texts;
-use crate::sql::INSTRUCTIONS_PER_LOOK;
+use crate::catalogue::texts;
 use driftless_typed::is_interrupted;
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
 use rusqlite::{Connection, Error, OpenFlags, Result, ffi};
 use std::fmt;
 use std::time::Instant;
 
+/// A read looks for its interrupt after this many instructions of SQLite.
+pub(crate) const INSTRUCTIONS_PER_LOOK: i32 = 1000;
 /// After a check has found the indexes intact, they are trusted for this many times its duration. Otherwise, a caller
 /// who repeats a failing request would use up the member's time.
 const TRUST_FACTOR: u32 = 20;

@@ -1,9 +1,11 @@
 //! Ends a read whose result nobody waits for any more.
 
-use crate::state::Stopwatch;
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+
+#[expect(clippy::disallowed_types, reason = "only queries and metrics use it, never `apply`")]
+pub(crate) type Stopwatch = std::time::Instant;
 
 thread_local!(static OF_THREAD: RefCell<Option<Interrupt>> = const { RefCell::new(None) });
 

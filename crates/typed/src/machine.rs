@@ -6,10 +6,11 @@ use crate::backend_types::BackendQueries;
 use crate::encoding::{decode_request, decode_tolerantly};
 use crate::entry::{Entry, succeeded};
 use crate::error::CallError;
+use crate::interrupt::Stopwatch;
 use crate::panics::catching;
 use crate::reader::Reader;
 use crate::replica::{Inspect, Output, Replica, Step, Ticks};
-use crate::state::{State, Stopwatch};
+use crate::state::State;
 use bytes::Bytes;
 use driftless_machine::{
     Batch, Durable, ExportedState, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine,

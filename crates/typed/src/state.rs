@@ -5,7 +5,7 @@ use crate::backend_types::BackendTypes;
 use crate::entry::ClientAddress;
 use crate::error::{CallError, unavailable};
 use crate::feed::Feed;
-use crate::interrupt::Interrupt;
+use crate::interrupt::{Interrupt, Stopwatch};
 use crate::replica::Replica;
 use parking_lot::{Mutex, RecursiveRwLock, RecursiveRwLockWriteGuard};
 use slab::Slab;
@@ -42,9 +42,6 @@ pub(crate) struct Facts {
     /// Why the last comparison could not read the state.
     pub(crate) comparison_error: Option<String>,
 }
-
-#[expect(clippy::disallowed_types, reason = "only queries and metrics use it, never `apply`")]
-pub(crate) type Stopwatch = std::time::Instant;
 
 thread_local!(static IS_READING: Cell<bool> = const { Cell::new(false) });
 

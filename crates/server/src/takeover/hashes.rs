@@ -3,7 +3,7 @@
 //! etcd offers its `HashKV` on the peer port, and a member that waits answers in the same way. A member that lags, or has
 //! compacted at another revision, is compared in the range that both have.
 
-use super::peers::{PeerEvent, at_any_url, request};
+use super::requests::{at_any_url, request};
 use driftless::Tls;
 use driftless_backup::EtcdMember;
 use driftless_etcd_files::hash::HashRange;
@@ -85,11 +85,12 @@ impl Hashes {
     }
 
     /// Compares the keys with those of `other` until they are equal, and reports each result.
-    pub(super) async fn follow(
+    pub(super) async fn follow<T>(
         self: Arc<Self>,
         other: Member,
         tls: Tls,
-        news: mpsc::Sender<PeerEvent>,
+        news: mpsc::Sender<T>,
+        as_event: fn(u64, Option<bool>) -> T,
     ) {
         for attempt in 1.. {
             let began = Instant::now();
@@ -98,7 +99,7 @@ impl Hashes {
             if is_equal.is_none() && began.elapsed() >= ANSWER_TIMEOUT && attempt < SLOW_ATTEMPTS {
                 continue;
             }
-            let _ = news.send(PeerEvent::Compared(other.id, is_equal)).await;
+            let _ = news.send(as_event(other.id, is_equal)).await;
             if is_equal == Some(true) {
                 return;
             }

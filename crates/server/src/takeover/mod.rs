@@ -11,6 +11,7 @@ pub(crate) mod messages;
 mod news;
 mod pages;
 pub(crate) mod peers;
+mod requests;
 mod sockets;
 
 pub(crate) use peers::{Peer, probe};

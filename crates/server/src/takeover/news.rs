@@ -71,6 +71,7 @@ impl Takeover<'_> {
                     member.clone(),
                     self.tls.clone(),
                     self.news.clone(),
+                    PeerEvent::Compared,
                 ));
             }
             self.view.set_peer(id, peer);

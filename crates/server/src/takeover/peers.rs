@@ -5,20 +5,16 @@
 //! path that carries HTTP may not carry those.
 
 use super::hashes::{HASH_PATH, Hashes};
-use super::sockets::{Opened, connect, serve_connections, serve_page};
-use crate::config::Url;
+use super::requests::{at_any_url, get, open, request};
+use super::sockets::{Opened, serve_connections, serve_page};
 use crate::edge::ClientPort;
 use driftless::internal::{LookupResult, lookup_with_tls};
 use driftless::{MemberKind, Tls};
-use driftless_client::fetch_body;
 use driftless_data_dir::data_dir::Record;
 use driftless_data_dir::handshake;
 use driftless_etcd_files::schema::Member;
 use driftless_takeover::{Offer, Report};
-use http::header::CONTENT_LENGTH;
-use http::request::Builder;
-use http::{Request, Version};
-use serde::de::IgnoredAny;
+use http::Request;
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
@@ -43,7 +39,6 @@ const ASK_INTERVAL: Duration = Duration::from_millis(500);
 /// The least time between two questions to one member.
 const ASK_PAUSE: Duration = Duration::from_millis(10);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-const ANSWER_BYTES_MAX: usize = 1 << 20;
 
 /// The report of a migrated member about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -278,53 +273,6 @@ async fn shake_hands(url: &str, tls: &Tls, cluster_id: u64, own: u64) -> io::Res
             "it answers HTTP, but not the handshake of Driftless, as an HTTP proxy does",
         )),
     }
-}
-
-/// The first answer at one of these URLs, or the last failure.
-pub(super) async fn at_any_url<'a, T, F: Future<Output = io::Result<T>>>(
-    urls: &'a [String],
-    limit: Duration,
-    ask: impl Fn(&'a str) -> F,
-) -> Result<T, String> {
-    let mut why = "it has no peer URL".to_owned();
-    for url in urls {
-        match timeout(limit, ask(url)).await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-        {
-            Ok(answer) => return Ok(answer),
-            Err(error) => why = format!("{url}: {error}"),
-        }
-    }
-    Err(why)
-}
-
-async fn open(url: &str, tls: &Tls) -> io::Result<super::sockets::Connection> {
-    let parsed = Url::parse("initial-advertise-peer-urls", url).map_err(io::Error::other)?;
-    let (connection, authority) = connect(url).await?;
-    Ok(if parsed.is_tls() {
-        Box::new(tls.connect(connection, &authority).await?)
-    } else {
-        connection
-    })
-}
-
-async fn get(url: &str, tls: &Tls, path: &str) -> io::Result<Option<String>> {
-    request(url, tls, Request::get(path), String::new()).await
-}
-
-/// The body of the response, if that is JSON with the status 200. Fails only without a connection.
-pub(super) async fn request(
-    url: &str,
-    tls: &Tls,
-    head: Builder,
-    body: String,
-) -> io::Result<Option<String>> {
-    // HTTP/1.0 needs no `Host`, which the URL of a Unix socket does not have.
-    let head = head.version(Version::HTTP_10).header(CONTENT_LENGTH, body.len());
-    let request = head.body(body.into()).map_err(io::Error::other)?;
-    // etcd may keep the connection open.
-    let is_json = |body: &[u8]| serde_json::from_slice::<IgnoredAny>(body).is_ok();
-    let body = fetch_body(open(url, tls).await?, request, ANSWER_BYTES_MAX, is_json).await;
-    Ok(body.filter(|body| is_json(body)).map(|body| String::from_utf8_lossy(&body).into_owned()))
 }
 
 fn encode(report: &PeerReport) -> String {
