@@ -41,12 +41,16 @@ pub(crate) fn check_existing(file: &Path, program: Program) -> Result<()> {
         OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_URI,
     )?;
     math::add(&connection)?;
+    math::check_indexes(&connection)?;
     // The full check also reads the indexes, which may need a collation or a function of another program.
-    let findings = match texts(&connection, "PRAGMA integrity_check(1)") {
+    let findings = match texts(&connection, "PRAGMA integrity_check(1000)") {
         Err(error) if Trouble::of(&error).is_none() => texts(&connection, "PRAGMA quick_check(1)"),
         findings => findings,
     };
-    let problem = findings.map(|mut it| it.pop().filter(|it| it != "ok"));
+    // SQLite itself corrects the last bits of a number that another version has put into an index.
+    let is_problem =
+        |finding: &String| finding != "ok" && !finding.contains("imprecise floating-point");
+    let problem = findings.map(|findings| findings.into_iter().find(is_problem));
     if let Some(problem) = problem.unwrap_or_else(|error| Some(error.to_string())) {
         return Err(format!("it is damaged or incomplete ({problem}): use another copy").into());
     }

@@ -89,7 +89,9 @@ pub(crate) fn judge(
         Transaction { .. } | Savepoint { .. } => {
             Err("the member controls the transaction: return an error to undo the command")
         }
-        Attach { .. } | Detach { .. } => Err("only the member's own database is replicated"),
+        Attach { .. } | Detach { .. } => {
+            Err("only the member's own database is replicated, and only a command can run VACUUM")
+        }
         Pragma { pragma_name, pragma_value } => {
             let is_in =
                 |names: &[&str]| names.iter().any(|name| name.eq_ignore_ascii_case(pragma_name));
@@ -104,7 +106,9 @@ pub(crate) fn judge(
                 // `ALTER TABLE` checks the rows with it.
                 () if is_migration && is_in(&["quick_check"]) => Ok(Allow),
                 () if is_migration && is_in(IGNORED_PRAGMAS) => Ok(Ignore),
-                () => Err("this PRAGMA could differ between the members"),
+                () => Err(
+                    "this PRAGMA could differ between the members: leave it out, or run it on an export",
+                ),
             }
         }
 
@@ -118,7 +122,9 @@ pub(crate) fn judge(
             Err(TEMPORARY)
         }
         _ if is_migration => Ok(Allow),
-        _ => Err("only the entries of SCHEMA may change the schema"),
+        _ => Err(
+            "only the entries of SCHEMA may change the schema, and only they and commands may run ANALYZE",
+        ),
     }
 }
 

@@ -43,7 +43,12 @@ pub(crate) fn return_free_pages(writer: &Sql, files: &Files) -> bool {
             REQUESTED_STEP_BYTES / number("page_size")?,
             |_| Ok(()),
         )?;
-        if number("auto_vacuum")? > 0 && number("freelist_count")? > 0 {
+        if number("auto_vacuum")? == 0 {
+            log::warn!(
+                "VACUUM has no effect, because the starting database had no auto_vacuum: copy an export with \
+                 `PRAGMA auto_vacuum = INCREMENTAL; VACUUM INTO 'copy'`, and restore that copy"
+            );
+        } else if number("freelist_count")? > 0 {
             return Ok(true);
         }
         // Only a checkpoint shortens the file. A simulated disk has none.

@@ -49,6 +49,32 @@ const BINARY: &[(&str, Binary)] = &[
     ("power", libm::pow),
 ];
 
+/// All libraries give the same results for these.
+const EXACT: &[&str] = &["degrees", "mod", "radians", "sqrt"];
+
+/// Fails if an index has values that another build of SQLite computes differently. In an export, that build would miss rows.
+pub(crate) fn check_indexes(connection: &Connection) -> crate::error::Result<()> {
+    // A database from before the cluster may need a collation of another program for this.
+    let Ok(mut reindex) = connection.prepare("EXPLAIN REINDEX") else { return Ok(()) };
+    let names = UNARY.iter().map(|it| it.0).chain(BINARY.iter().map(|it| it.0));
+    let inexact: Vec<&str> = names.filter(|name| !EXACT.contains(name)).collect();
+
+    let mut instructions = reindex.query([])?;
+    while let Some(row) = instructions.next()? {
+        if row.get::<_, String>("opcode")? == "PureFunc"
+            && let Some((name, _)) = row.get::<_, String>("p4")?.split_once('(')
+            && inexact.contains(&name)
+        {
+            return Err(format!(
+                "an index uses {name}(), whose last bit differs between the builds of SQLite: drop it, and index a \
+                 STORED column with that value"
+            )
+            .into());
+        }
+    }
+    Ok(())
+}
+
 pub(crate) fn add(connection: &Connection) -> Result<()> {
     let flags = FunctionFlags::SQLITE_UTF8
         | FunctionFlags::SQLITE_INNOCUOUS

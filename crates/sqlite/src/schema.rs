@@ -3,6 +3,7 @@
 use crate::authorizer::Author;
 use crate::catalogue::{OF_APPLICATION, texts};
 use crate::functions::{Inputs, refuse_current_time};
+use crate::math;
 use crate::program::{Program, is_call_in_schema};
 use crate::reset::{numbered_columns, rename_random_columns, reset};
 use crate::sql::Sql;
@@ -138,7 +139,12 @@ pub(crate) fn rehearse(program: Program) -> Result<Sql, String> {
 
     for version in 0..=program.version() {
         migrate(&mut sql, program, version, Conditions::default())?;
-        sql.own(|connection| program.check_calls_in_schema(connection))
+        let check = |connection: &Connection| {
+            program.check_calls_in_schema(connection)?;
+            Ok(math::check_indexes(connection))
+        };
+        sql.own(check)
+            .unwrap_or_else(|error| Err(error.into()))
             .map_err(|error| failed_migration(version, &error.to_string()))?;
     }
     Ok(sql)

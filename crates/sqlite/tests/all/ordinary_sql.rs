@@ -69,7 +69,7 @@ async fn the_mathematical_functions_have_fixed_results_from_the_first_command() 
 /// Version 1 adds the function `shout`, and has this migration.
 struct Shouting<const MIGRATION: usize>;
 
-const MIGRATIONS: [&str; 7] = [
+const MIGRATIONS: [&str; 10] = [
     "UPDATE words SET text = shout(text)",
     "CREATE INDEX loud ON words (shout(text))",
     "CREATE VIEW loud AS SELECT shout(text) FROM words",
@@ -77,6 +77,9 @@ const MIGRATIONS: [&str; 7] = [
     "CREATE TABLE loud (text CHECK (shout(text) <> ''))",
     "CREATE TABLE loud (text DEFAULT (shout('a')))",
     "ALTER TABLE words ADD COLUMN loud AS (shout(text))",
+    "CREATE INDEX by_size ON words (ln(length(text)))",
+    "CREATE TABLE sizes (x, y AS (pow(x, 2)) UNIQUE)",
+    "CREATE TABLE sizes (x, y AS (ln(x)) STORED UNIQUE, z AS (exp(x))); CREATE INDEX by_root ON sizes (floor(sqrt(x)))",
 ];
 
 impl<const MIGRATION: usize> SqlApp for Shouting<MIGRATION> {
@@ -190,4 +193,17 @@ async fn only_the_commands_that_write_its_tables_check_a_deferred_key() {
             assert!(error.contains("FOREIGN KEY"), "{script}: {error}");
         }
     }
+}
+
+#[tokio::test]
+async fn an_index_uses_only_the_functions_that_all_builds_of_sqlite_compute_alike() {
+    let cluster = Cluster::of(1);
+    for refusal in [start_shouting::<7>(&cluster).err(), start_shouting::<8>(&cluster).err()] {
+        let why = refusal.expect("the member must not start").to_string();
+        assert!(why.contains("index a STORED column"), "{why}");
+    }
+
+    let running = start_shouting::<9>(&cluster).unwrap();
+    let insert = "INSERT INTO sizes VALUES (1) RETURNING y";
+    assert_eq!(running.handle().call(insert.into()).await.unwrap(), "Real(0.0)");
 }
