@@ -49,7 +49,7 @@ fn check_checkpoint(mut input: &[u8]) {
 fn check_snapshot(input: &[u8]) {
     let mut converted = Arc::<Disk>::default().store(SEGMENT_BYTES, 0);
     let converter = converted.converter();
-    let mut conversion = converter.begin(converted.newest_version()).expect("it has checkpoints");
+    let mut conversion = converter.begin();
     let written = input.chunks(100).try_for_each(|chunk| conversion.write(chunk));
     let is_loaded = written.and_then(|()| conversion.finish()).is_ok_and(|checkpoint| {
         let loaded = converted.load(&mut &bytes_of(checkpoint.content)[..]);

@@ -6,4 +6,5 @@ mod bank;
 #[path = "../../src/dated.rs"]
 mod dated;
 mod processes;
+mod refusals;
 mod simulated;

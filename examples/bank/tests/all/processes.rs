@@ -46,6 +46,7 @@ fn the_guide_shows_this_program() {
         include_str!("../../src/bank.rs"),
         include_str!("../../src/dated.rs"),
         include_str!("../../src/main.rs"),
+        include_str!("refusals.rs"),
         include_str!("simulated.rs"),
     ];
     let blocks: Vec<_> = guide

@@ -84,9 +84,12 @@ async fn rebalancing_is_refused_only_while_a_drain_runs() {
     whole(&first).await;
     let mut drain = Box::pin(first.drain(NodeId(2)));
     let is_refused = async {
+        // A refusal comes at once. A plan that has begun before the drain could outlast it.
         loop {
-            if let Err(error) = first.plan_rebalance().await {
-                break error.to_string();
+            tokio::select! {
+                biased;
+                Err(error) = first.plan_rebalance() => break error.to_string(),
+                () = tokio::task::yield_now() => {}
             }
         }
     };
