@@ -79,7 +79,7 @@ async fn member<A: App>(handle: Handle<Typed<A>>, id: NodeId, deadline: Instant)
     let _ = (handle.followers(), handle.prometheus(), handle.reader().time());
     let _ = (handle.watch_comparison(), handle.watch_members());
     handle.choose_state().await?;
-    handle.stop_gracefully(Duration::ZERO).await;
+    handle.clone().stop_gracefully(Duration::ZERO).await;
     handle.stop().await;
     driftless::recover("directory")?;
     Ok(())
