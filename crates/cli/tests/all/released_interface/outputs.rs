@@ -7,7 +7,9 @@ use super::Record;
 use super::session::{Session, body};
 use super::variables::{self, PASSWORD};
 use crate::common::cluster::Cluster;
+use crate::common::signal;
 use crate::common::{TIMEOUT, eventually, succeeded};
+use rustix::process::Signal;
 use std::fs::{self, File};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
@@ -193,12 +195,29 @@ fn members(session: &mut Session<'_>) {
     session.run_when_ready("member remove n4");
     session.run("member list");
     session.run("members");
+    spend_a_second_without_a_leader(session);
     session.run_when_ready("move-leader n2");
     session.run("endpoint health");
     session.stop("n3");
     session.member = "n3";
     session.try_run("endpoint health --timeout 100ms");
     session.member = "n1";
+}
+
+/// The history of n1 lists such seconds.
+fn spend_a_second_without_a_leader(session: &mut Session<'_>) {
+    let others = ["n2", "n3"].map(|name| session.cluster.process(name).pid());
+    for pid in others {
+        signal(pid, Signal::STOP);
+    }
+    let client = session.cluster.endpoint("n1");
+    eventually("n1 has no leader", || {
+        body(&client, "/metrics").contains("\netcd_server_has_leader 0").then_some(())
+    });
+    std::thread::sleep(Duration::from_secs(2));
+    for pid in others {
+        signal(pid, Signal::CONT);
+    }
 }
 
 /// Reads the outputs whose fields appear only after a member has measured something. The wait ends
