@@ -310,13 +310,14 @@ fn a_value_that_changes_on_the_disk_of_the_donor_reaches_no_other_member() {
         return;
     }
     let (mut migration, value) = (Migration::of_etcd(3, false), "first".repeat(100));
+    // n2 lacks the value, so the comparison of their keys cannot find its change.
+    migration.cluster.kill("n2");
     migration.etcdctl("n1", &["put", "first", &value]);
-    let before = migration.etcdctl("n2", &["get", "first"])["kvs"].take();
     for key in 0..120 {
         migration.etcdctl("n1", &["put", &key.to_string(), &"v".repeat(100_000)]);
     }
-    migration.cluster.kill("n2");
     migration.etcdctl("n1", &["put", "n2 lacks this", "v"]);
+    let before = migration.etcdctl("n3", &["get", "first"])["kvs"].take();
     migration.cluster.kill("n3");
     migration.migrate("n1", &[]);
     migration.cluster.process("n1").expect(" keys at revision");
