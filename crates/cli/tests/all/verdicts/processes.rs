@@ -114,15 +114,20 @@ fn hung(name: &str) {
 
 fn mixed_versions() {
     let Some(release) = &last_release() else { return };
-    let adapt =
-        |_: &_, name: &str, serve| if name == "n3" { run_by(release, &[], &serve) } else { serve };
-    let mut cluster = three_with(&[], adapt);
+    let mut cluster = three_with(&[], |_, _, serve| run_by(release, &[], &serve));
+    let upgrade = |cluster: &mut Cluster, name: &str| {
+        cluster.stop(name);
+        let upgraded = cluster.command(name, "new", &cluster.initial_cluster(3), &TIMING);
+        cluster.running.push((name.to_owned(), Process::spawn(upgraded)));
+        cluster.expect_ready(name);
+    };
+    upgrade(&mut cluster, "n1");
+    upgrade(&mut cluster, "n2");
+    super::make_leader(&cluster, "n1");
     cluster.expect(&Expected::degraded(MixedVersions, "n3", 1));
     // The members exchange their measurements through the leader.
     super::make_leader(&cluster, "n3");
     cluster.expect(&Expected::degraded(MixedVersions, "n3", 1));
-    cluster.stop("n3");
-    let upgraded = cluster.command("n3", "new", &cluster.initial_cluster(3), &TIMING);
-    cluster.running.push(("n3".to_owned(), Process::spawn(upgraded)));
+    upgrade(&mut cluster, "n3");
     cluster.expect(&Expected::healthy());
 }
