@@ -92,7 +92,10 @@ impl Replacement {
         let (mut own, others): (Vec<_>, _) = names.partition(|it| it.label == label);
         let new = FolderName { label: label.to_owned(), number: 0, phase: Phase::Incomplete };
         let (option, wal_dir) = (wal_dir.map(Path::to_owned), given.map(|it| it.path));
-        Ok(Self { root, option, wal_dir, name: own.pop().unwrap_or(new), others, _lock: lock })
+        let mut replacement =
+            Self { root, option, wal_dir, name: own.pop().unwrap_or(new), others, _lock: lock };
+        replacement.discard_if_failed()?;
+        Ok(replacement)
     }
 
     /// Accepts a label that can be part of a file name.
@@ -218,18 +221,21 @@ impl Replacement {
         }
         if self.name.phase == Phase::OldOut {
             self.places().iter().try_for_each(|place| place.move_in(OLD))?;
-            self.advance(Phase::Prepared)?;
+            // A part of the new log may be on the volume of the log by now, and the data must then be prepared again.
+            self.advance(if was_moved_in { Phase::Failed } else { Phase::Prepared })?;
         }
+        self.discard_if_failed()
+    }
 
-        // A part of the new log may be on the volume of the log by now, so the data is prepared again.
-        if was_moved_in {
-            self.advance(Phase::Incomplete)?;
-            self.wal_dir
-                .iter()
-                .try_for_each(|wal_dir| remove(&log_folder(wal_dir, &self.name.label)))?;
-            self.discard()?;
+    fn discard_if_failed(&mut self) -> io::Result<()> {
+        if self.name.phase != Phase::Failed {
+            return Ok(());
         }
-        Ok(())
+        if let Some(wal_dir) = &self.wal_dir {
+            remove(&log_folder(wal_dir, &self.name.label))?;
+            sync(wal_dir)?;
+        }
+        self.discard()
     }
 
     /// Puts the old data back, from any phase. After a failure, the data that was in use is in place again if possible.
@@ -345,7 +351,7 @@ impl Replacement {
         let mut next = FolderName { phase, ..self.name.clone() };
         if phase == Phase::OldOut {
             next.number = self.others.iter().map(|it| it.number).max().unwrap_or(0) + 1;
-        } else if phase == Phase::Prepared {
+        } else if matches!(phase, Phase::Prepared | Phase::Failed) {
             next.number = 0;
         }
         if phase != self.name.phase {

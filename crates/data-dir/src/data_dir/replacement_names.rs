@@ -20,9 +20,11 @@ pub(super) enum Phase {
     NewOut,
     OldIn,
     Undone,
+    /// The exchange has failed, and the old data is in place again. The new data is being deleted.
+    Failed,
 }
 
-const PHASES: [(Phase, &str); 8] = [
+const PHASES: [(Phase, &str); 9] = [
     (Phase::Incomplete, "incomplete"),
     (Phase::Prepared, "prepared"),
     (Phase::OldOut, "old-out"),
@@ -31,6 +33,7 @@ const PHASES: [(Phase, &str); 8] = [
     (Phase::NewOut, "new-out"),
     (Phase::OldIn, "old-in"),
     (Phase::Undone, "undone"),
+    (Phase::Failed, "failed"),
 ];
 
 /// The name of a replacement's folder.
