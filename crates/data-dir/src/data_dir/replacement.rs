@@ -231,9 +231,11 @@ impl Replacement {
         if self.name.phase != Phase::Failed {
             return Ok(());
         }
-        if let Some(wal_dir) = &self.wal_dir {
-            remove(&log_folder(wal_dir, &self.name.label))?;
-            sync(wal_dir)?;
+        // The folder itself stays, because an empty `member/wal` would look like that of etcd.
+        let folder = self.wal_dir.as_ref().map(|wal_dir| log_folder(wal_dir, &self.name.label));
+        if let Some(folder) = folder.filter(|folder| folder.exists()) {
+            remove(&folder.join(NEW))?;
+            sync(&folder)?;
         }
         self.discard()
     }
