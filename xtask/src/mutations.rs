@@ -22,7 +22,7 @@ const DOCUMENT: &str = "docs/contributors/faults.md";
 /// The numbers of the mutations of the algorithm and the node. (30 and 32 to 34 concern the log,
 /// whose own tests detect them.)
 fn numbers() -> impl Iterator<Item = u64> {
-    (1..=29).chain([31]).chain(35..=43)
+    (1..=29).chain([31]).chain(35..=44)
 }
 
 /// How many mutations have the number 36.

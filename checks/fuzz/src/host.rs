@@ -65,7 +65,7 @@ fn backup(input: &[u8]) {
 
 fn after(commands: &[Bytes]) -> Metadata {
     let (mut metadata, through) = (Metadata::default(), AppliedPosition::default());
-    metadata.apply(&Batch { through, commands, sidecar: &|_| Bytes::new() });
+    metadata.apply(&Batch { through, ..Batch::new(commands) });
     metadata
 }
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use driftless_codec::{Version, Versions};
-use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine, Tick};
+use driftless_machine::{AppliedPosition, Batch, BatchContext, Snapshot, StateMachine, Tick};
 use driftless_raft::Time;
 use driftless_typed::wire::{self, Request};
 use driftless_typed::{
@@ -79,16 +79,16 @@ fn survives(entry: Bytes) {
     let mut restored = Typed::<Keeper>::new();
     restored.restore(&mut &*read(machine.snapshot())).expect("the snapshot can be loaded");
     let digests = [machine, restored].map(|mut machine| {
-        machine.use_tick(Tick { passed: Duration::from_secs(1), ..Tick::default() });
-        apply(&mut machine, &[]);
+        let tick = Some(Tick { passed: Duration::from_secs(1), ..Tick::default() });
+        let context = BatchContext { tick, ..BatchContext::default() };
+        machine.apply(&Batch { context: &context, ..Batch::new(&[]) });
         machine.state_to_compare().map(read)
     });
     assert_eq!(digests[0], digests[1]);
 }
 
 fn apply(machine: &mut Typed<Keeper>, commands: &[Bytes]) -> Vec<Bytes> {
-    let through = AppliedPosition::default();
-    let replies = machine.apply(&Batch { through, commands, sidecar: &|_| Bytes::new() });
+    let replies = machine.apply(&Batch::new(commands));
     assert_eq!(machine.failure(), None);
     replies
 }

@@ -210,11 +210,7 @@ impl Backup {
             .map(|(id, _)| Command::Declare { id: *id, intent: MemberIntent::Learner }.encode());
         let commands: Vec<_> = members.iter().map(publish).chain(declared).collect();
         let through = AppliedPosition { term: 1, index: 1 };
-        self.store.apply(&Batch {
-            through,
-            commands: &commands,
-            sidecar: &|_| bytes::Bytes::new(),
-        });
+        self.store.apply(&Batch { through, ..Batch::new(&commands) });
         Ok(())
     }
 

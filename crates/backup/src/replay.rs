@@ -107,7 +107,7 @@ fn apply(store: &mut Store, command: &Command, header: &Header) {
     // The position is not part of the state.
     let through = AppliedPosition { term: 1, index: 1 };
     let commands = [command.encode_for(caller.as_ref())];
-    store.apply(&Batch { through, commands: &commands, sidecar: &|_| Bytes::new() });
+    store.apply(&Batch { through, ..Batch::new(&commands) });
 }
 
 /// The user on whose behalf the store executes a command while authentication is enabled. `None` if

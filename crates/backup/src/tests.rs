@@ -33,8 +33,7 @@ fn apply(store: &mut Store, commands: &[Command]) {
         let is_enabled = store.reader().auth().is_enabled();
         let commands = [command.encode_for(is_enabled.then_some(&root))];
         let through = AppliedPosition { term: 1, index: 1 };
-        let replies =
-            store.apply(&Batch { through, commands: &commands, sidecar: &|_| Bytes::new() });
+        let replies = store.apply(&Batch { through, ..Batch::new(&commands) });
         driftless_kv::Reply::decode(&replies[0]).unwrap().0.unwrap();
     }
 }

@@ -4,12 +4,12 @@ use crate::value_file;
 use driftless::internal::RealDisk;
 use driftless::raft::Membership;
 use driftless_kv::Store;
+use driftless_node::SnapshotPort;
 use driftless_node::codec::BootstrapId;
 use driftless_node::log::{
     Disk, DiskFile, Identity, Log, OpenError, Recovered, SnapshotReader, SnapshotStore,
     VerifyReport, verify,
 };
-use driftless_node::{SnapshotDone, SnapshotPort};
 use rustix::fs::{FlockOperation, flock};
 use std::fs::File;
 use std::io;
@@ -60,10 +60,8 @@ fn problem_of_values(disk: &ReadOnly, group: &Recovered) -> Option<String> {
 
     let mut store = Store::new();
     store.keep_values_in(value_file::to_verify(&disk.directory), 0);
-    match SnapshotPort::new(snapshots, group.group).load(meta, &mut store) {
-        SnapshotDone::Loaded { result } => result.err(),
-        _ => unreachable!("a load has no other result"),
-    }
+    let loaded = SnapshotPort::new(snapshots, group.group).load(meta, &mut store);
+    loaded.err().map(|failure| failure.to_string())
 }
 
 /// Why the segments in `folder` cannot be opened as the log of the locked directory `files`.

@@ -8,7 +8,7 @@ use driftless_kv::{Command, Reader, Store};
 use driftless_node::codec::Entry;
 use driftless_node::log::{Identity, Log, Opened, Options, Recovered, SnapshotStore};
 use driftless_node::machine::StateMachine as _;
-use driftless_node::{Replay, SnapshotDone, SnapshotPort, command_in};
+use driftless_node::{Replay, SnapshotPort, command_in};
 use std::path::Path;
 
 /// The size of the values that stay in memory, and of the entries that are read at once.
@@ -70,11 +70,7 @@ impl StoppedMember {
         if let Some(meta) =
             found.snapshot.as_ref().filter(|it| has_file && it.last > Position::ZERO)
         {
-            sidecar = match snapshots.load(meta, &mut store) {
-                SnapshotDone::Loaded { result: Ok(Some(sidecar)) } => sidecar,
-                SnapshotDone::Loaded { result: Err(why) } => return Err(damaged(why)),
-                _ => return Err(damaged("the snapshot is missing")),
-            };
+            sidecar = snapshots.load(meta, &mut store).map_err(|why| damaged(why.to_string()))?;
         }
         let replay = Replay::new(&found, &sidecar).ok_or(damaged("the snapshot is invalid"))?;
         Ok(Self { log, identity, found, replay, store, _snapshots: snapshots })

@@ -2,7 +2,7 @@
 //! state machine has version 1, and uses agreed time from that version on: an alarm rings
 //! periodically. It has the same arguments, and also answers `ticks` and `alarms`.
 
-use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine, Tick};
+use driftless::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless::{Builder, Bytes, Handle, NodeId, RequestError};
 use parking_lot::Mutex;
 use std::error::Error;
@@ -25,7 +25,6 @@ struct State {
 #[derive(Default)]
 struct Counter {
     state: Arc<Mutex<State>>,
-    tick: Option<Tick>,
 }
 
 impl StateMachine for Counter {
@@ -43,10 +42,6 @@ impl StateMachine for Counter {
         Some(1)
     }
 
-    fn use_tick(&mut self, tick: Tick) {
-        self.tick = Some(tick);
-    }
-
     /// The timer is pending from the start, also while ticks are not allowed yet.
     fn next_timer(&self) -> Option<Duration> {
         Some(Duration::from_micros(ALARM_INTERVAL_US - self.state.lock().since_alarm_us))
@@ -54,7 +49,7 @@ impl StateMachine for Counter {
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
         let mut state = self.state.lock();
-        if let Some(tick) = self.tick.take() {
+        if let Some(tick) = batch.context.tick {
             state.ticks += 1;
             state.since_alarm_us += tick.passed.as_micros() as u64;
             if state.since_alarm_us >= ALARM_INTERVAL_US {

@@ -14,7 +14,7 @@ use crate::storage::snapshot_thread::SnapshotThread;
 use driftless_node::log::{Identity, KnownPeer, Recovered};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{Moment, NodeId};
-use driftless_node::{Node, NodeOptions};
+use driftless_node::{Action, Node, NodeOptions};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -25,6 +25,8 @@ pub(crate) struct Assembly {
     pub(crate) counters: Arc<Counters>,
     clock: Clock,
     random: fastrand::Rng,
+    /// The actions of the node before its first event.
+    actions: Vec<Action>,
 }
 
 /// The content of the log when a member starts.
@@ -33,7 +35,7 @@ pub(crate) type Stored = (Identity, Recovered, BTreeMap<NodeId, KnownPeer>);
 /// A member that is ready to run.
 pub(crate) struct Assembled<M: StateMachine> {
     /// Runs the member.
-    pub(crate) consensus: Consensus<Node, M>,
+    pub(crate) consensus: Consensus<Node>,
     /// The node's interface for the application.
     pub(crate) handle: Handle<M>,
     /// Notifies the handles when the member has ended, and of the reason.
@@ -48,26 +50,26 @@ impl Assembly {
             counters: Arc::new(Counters::new(options.raft.heartbeat_interval_us)),
             clock: Clock::start(),
             random: fastrand::Rng::with_seed(seed),
+            actions: Vec::new(),
         })
     }
 
     /// Opens the state machine, and creates the node from the stored state of the log and the state
     /// machine.
-    pub(crate) fn node<M: StateMachine>(
+    pub(crate) fn node(
         &mut self,
         options: NodeOptions,
         (identity, recovered, known_peers): Stored,
-        machine: &mut M,
+        machine: &mut dyn driftless_node::Machine,
     ) -> Result<Node, StartError> {
         let durable = machine.open();
-        if let Some(failure) = machine.failure() {
+        if let Some(failure) = machine.condition().failure {
             return Err(StartError::StateMachine { why: failure.why });
         }
         let moment = Moment { now: self.clock.now(), random: self.random.u64(..) };
         let mut node = Node::new(options, identity, recovered, known_peers, &durable, moment)
             .map_err(StartError::Node)?;
-        node.set_machine_version(machine.newest_version());
-        node.set_frees_space(M::frees_space);
+        node.attach(machine, &mut self.actions);
         node.enable_comparisons(machine);
         Ok(node)
     }
@@ -78,15 +80,15 @@ impl Assembly {
         node: Node,
         machine: M,
         log: impl Into<LogWorker>,
-        snapshots: SnapshotThread<M>,
+        snapshots: SnapshotThread,
         dialler: Dialler,
     ) -> Assembled<M> {
-        let Self { inbox, counters, clock, random } = self;
+        let Self { inbox, counters, clock, random, actions } = self;
         let reader = machine.reader();
         let (publishers, views) = views(&node);
         let consensus = Consensus::new(
             node,
-            machine,
+            Box::new(machine),
             inbox.clone(),
             log,
             snapshots,
@@ -95,7 +97,8 @@ impl Assembly {
             counters.clone(),
             publishers,
             dialler,
-        );
+        )
+        .beginning_with(actions);
         let (ended, ended_view) = watch::channel(None);
         let shared = Shared {
             inbox,

@@ -134,7 +134,7 @@ impl<M: StateMachine> Handle<M> {
         command: Bytes,
         deadline: Instant,
     ) -> Result<Applied, RequestError> {
-        if !M::takes_any_bytes() {
+        if !M::abilities().takes_any_bytes {
             return Err(RequestError::NotTyped);
         }
         self.propose_via(command, deadline, None).await.0

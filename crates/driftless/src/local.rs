@@ -5,8 +5,8 @@ use crate::cluster_id::GROUP;
 use crate::error::{NodeFailure, StartError};
 use crate::handle::Handle;
 use crate::links::{Dialler, LocalNetwork};
-use crate::storage::Snapshots;
 use crate::storage::log_worker::LogWorker;
+use crate::storage::open_snapshots;
 use crate::storage::release::LockRelease;
 use crate::storage::snapshot_thread::SnapshotThread;
 use driftless_node::log::Identity;
@@ -229,10 +229,10 @@ impl<M: StateMachine> LocalCluster<M> {
             (member.identity.clone(), log.recovered(), log.known_peers().clone())
         };
         let command_bytes_max = options.command_bytes_max;
-        machine.enable_checks();
+        (M::abilities().enable_checks)(&mut machine);
         let node = assembly.node(options, stored, &mut machine)?;
         let inbox = assembly.inbox.clone();
-        let snapshots = Snapshots::open(member.snapshots.clone()).map_err(StartError::System)?;
+        let snapshots = open_snapshots(member.snapshots.clone()).map_err(StartError::System)?;
         let name = format!("snapshots-{id}");
         let release = LockRelease::new();
         let snapshots = SnapshotThread::start(name, release.hold(snapshots), inbox.clone());

@@ -278,12 +278,8 @@ impl Counters {
     /// Counts a completed snapshot job.
     pub(crate) fn snapshot_done(&self, done: &SnapshotDone) {
         match done {
-            SnapshotDone::Saved { result: Ok(_) } | SnapshotDone::Synced { result: Ok(_) } => {
-                add(&self.snapshots_saved, 1);
-            }
-            SnapshotDone::Saved { result: Err(_) } | SnapshotDone::Synced { result: Err(_) } => {
-                add(&self.snapshots_failed, 1);
-            }
+            SnapshotDone::Saved { result: Ok(_), .. } => add(&self.snapshots_saved, 1),
+            SnapshotDone::Saved { result: Err(_), .. } => add(&self.snapshots_failed, 1),
             SnapshotDone::Loaded { .. } => add(&self.snapshots_loaded, 1),
             SnapshotDone::Chunk { result: Ok(_), .. } => add(&self.snapshot_chunks_sent, 1),
             SnapshotDone::Written { done, .. } => {

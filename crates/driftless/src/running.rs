@@ -84,8 +84,8 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs the node until it stops, then waits until its port and its directory are free, unless
 /// it failed and its disk does not respond.
-pub(crate) async fn run<M: StateMachine>(
-    consensus: Consensus<Node, M>,
+pub(crate) async fn run(
+    consensus: Consensus<Node>,
     links: Arc<LinkContext>,
     listener: PeerListener,
     directory: LockRelease,

@@ -2,13 +2,13 @@
 
 use crate::calls::CallId;
 use crate::files::GroupDisk;
-use crate::machine::{Applied, Applying, Machine};
 use crate::metadata::Slot;
 use crate::panics::catch_panic;
 use driftless_node::log::SnapshotMeta;
 use driftless_node::machine::Durable;
 use driftless_node::raft::Index;
-use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotPort};
+use driftless_node::{ApplyJob, BatchOutcome, Machine, SnapshotChunk, SnapshotFailure};
+use driftless_node::{ComparisonDone, ComparisonJob, SnapshotDone, SnapshotPort};
 
 /// Each kind has its own threads, so that commands do not wait for files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Job {
 }
 
 enum Work {
-    Apply(Applying),
+    Apply { machine: Box<dyn Machine>, job: Box<ApplyJob> },
     Files(Box<dyn FnOnce() -> Outcome + Send>),
 }
 
@@ -52,7 +52,7 @@ pub(crate) enum Outcome {
 
 /// Returns what the member has lent to the job, with the result.
 pub(crate) enum MemberOutcome {
-    Applied(Applied),
+    Applied { machine: Box<dyn Machine>, outcome: BatchOutcome },
     Files { snapshots: Box<SnapshotPort<GroupDisk>>, outcome: FilesOutcome },
 }
 
@@ -68,7 +68,7 @@ pub(crate) enum FilesOutcome {
     /// A chunk was read for a backup.
     Exported {
         call: CallId,
-        done: SnapshotDone,
+        chunk: Result<SnapshotChunk, SnapshotFailure>,
     },
     /// An export was saved as the first snapshot.
     Imported(SnapshotMeta),
@@ -80,8 +80,8 @@ pub(crate) enum FilesOutcome {
 }
 
 impl Job {
-    pub(crate) fn apply(slot: Slot, apply: Applying) -> Self {
-        Self { kind: JobKind::Apply, slot, work: Work::Apply(apply) }
+    pub(crate) fn apply(slot: Slot, machine: Box<dyn Machine>, job: Box<ApplyJob>) -> Self {
+        Self { kind: JobKind::Apply, slot, work: Work::Apply { machine, job } }
     }
 
     pub(crate) fn files(slot: Slot, work: impl FnOnce() -> Outcome + Send + 'static) -> Self {
@@ -91,7 +91,10 @@ impl Job {
     /// Does the work. A panic stops only the member.
     pub fn run(self) -> JobDone {
         let work = || match self.work {
-            Work::Apply(apply) => Outcome::Member(MemberOutcome::Applied(apply())),
+            Work::Apply { mut machine, job } => {
+                let outcome = job.run(machine.as_mut());
+                Outcome::Member(MemberOutcome::Applied { machine, outcome })
+            }
             Work::Files(work) => work(),
         };
         JobDone { slot: self.slot, outcome: catch_panic(work).unwrap_or_else(Outcome::Failed) }
@@ -106,9 +109,8 @@ impl JobDone {
 
     /// The number of commands that the job has applied.
     pub fn applied(&self) -> usize {
-        let Outcome::Member(MemberOutcome::Applied(applied)) = &self.outcome else { return 0 };
-        match &applied.event {
-            Event::Applied { replies } => replies.len(),
+        match &self.outcome {
+            Outcome::Member(MemberOutcome::Applied { outcome, .. }) => outcome.replies.bytes.len(),
             _ => 0,
         }
     }
@@ -120,9 +122,7 @@ impl JobDone {
         };
         match outcome {
             FilesOutcome::Loaded {
-                last,
-                done: SnapshotDone::Loaded { result: Ok(Some(_)) },
-                ..
+                last, done: SnapshotDone::Loaded { result: Ok(_), .. }, ..
             } => Some(*last),
             _ => None,
         }

@@ -57,7 +57,6 @@ mod core;
 mod files;
 mod job;
 mod log;
-mod machine;
 mod member;
 mod metadata;
 mod panics;
@@ -81,7 +80,6 @@ pub use job::{Job, JobDone, JobKind};
 pub use log::{
     IdleRun, LogPort, LogReport, LogRun, LogTask, MemberResult, NextRun, Stored, StoredMember,
 };
-pub use machine::{Machine, erased, erased_with};
 pub use metadata::{
     Command, GroupRecord, HOST_ID_MAX, METADATA_GROUP, Metadata, Move, Placement, Recoveries,
     Reply, Slot, State, VERSION, host_of,

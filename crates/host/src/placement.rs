@@ -6,13 +6,13 @@
 use crate::files::Files;
 use crate::job::{Job, Outcome};
 use crate::log::{LogTask, StoredMember};
-use crate::machine::Machine;
 use crate::member::Member;
 use crate::metadata::{Command, GroupRecord, METADATA_GROUP, Placement, Slot, State, host_of};
 use crate::panics::catch_panic;
 use crate::port::HostAction;
 use crate::report::{MemberReport, MemberState};
 use crate::shared::Shared;
+use driftless_node::Machine;
 use driftless_node::log::{Identity, KnownCluster, Recovered};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{GroupId, HardState, LogTerms, Membership, NodeId};
@@ -120,14 +120,14 @@ impl Placements {
     pub(crate) fn start(
         &mut self,
         group: GroupId,
-        mut machine: Box<dyn Machine>,
+        machine: Box<dyn Machine>,
         durable: &Durable,
         shared: &mut Shared,
     ) -> Result<Member, String> {
         let placement = self.current(group).expect("a member is placed before it starts");
-        let mut node = self.create_node(group, placement, durable, shared)?;
+        let node = self.create_node(group, placement, durable, shared)?;
         catch_panic(|| {
-            let reader = machine.introduce(&mut node);
+            let reader = machine.reader();
             let member = Member::new(group, placement.slot, node, machine, &self.files);
             shared.actions.push(HostAction::Started(group, reader));
             member

@@ -11,7 +11,7 @@ use crate::shared::{Pin, Shared};
 use crate::store::StoreState;
 use crate::store::arena::Kind;
 use crate::value_file::{Extent, ValueFile};
-use driftless_machine::Release;
+use driftless_machine::internal::Release;
 use parking_lot::{Mutex, RwLockReadGuard, RwLockWriteGuard};
 use std::io;
 use std::sync::Arc;

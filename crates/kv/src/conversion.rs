@@ -11,7 +11,8 @@ use crate::store::arena::{Kind, NewSegment};
 use crate::store::record::Record;
 use crate::store::value::Value;
 use crate::value_file::{Extent, ValueFile};
-use driftless_machine::{Checkpoint, Conversion, Converter, RestoreError};
+use driftless_machine::RestoreError;
+use driftless_machine::internal::{Checkpoint, Conversion, Converter};
 use std::io;
 use std::sync::Arc;
 

@@ -128,7 +128,7 @@ mod tests {
     fn apply(store: &mut Store, commands: &[Command]) {
         let commands: Vec<_> = commands.iter().map(Command::encode).collect();
         let through = AppliedPosition { term: 1, index: 1 };
-        store.apply(&Batch { through, commands: &commands, sidecar: &|_| bytes::Bytes::new() });
+        store.apply(&Batch { through, ..Batch::new(&commands) });
     }
 
     fn put(key: u32, value: usize) -> Command {

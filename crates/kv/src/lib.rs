@@ -10,15 +10,11 @@
 //!
 //! ```
 //! use driftless_kv::{Command, PutRequest, RangeRequest, Reply, Response, Store};
-//! use driftless_machine::{AppliedPosition, Batch, StateMachine};
+//! use driftless_machine::{Batch, StateMachine};
 //!
 //! let mut store = Store::new();
 //! let put = PutRequest { key: "k".into(), value: "v".into(), ..PutRequest::default() };
-//! let replies = store.apply(&Batch {
-//!     through: AppliedPosition { term: 1, index: 1 },
-//!     commands: &[Command::Put(put).encode()],
-//!     sidecar: &|_| Default::default(),
-//! });
+//! let replies = store.apply(&Batch::new(&[Command::Put(put).encode()]));
 //! let Reply(Ok(Response::Put(response))) = Reply::decode(&replies[0])? else { panic!() };
 //! assert_eq!(response.revision, 2);
 //!

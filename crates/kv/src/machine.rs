@@ -17,10 +17,10 @@ use crate::store::arena::{SEGMENT_BYTES, page_bytes};
 use crate::value_file::ValueFile;
 use crate::value_storage::ValueStorage;
 use bytes::Bytes;
-use driftless_machine::{
-    Batch, Checkpoint, CheckpointFiles, Converter, Durable, Forkable, Release, RestoreError,
-    Snapshot, StateMachine,
-};
+use driftless_machine::BatchContext;
+use driftless_machine::internal::Abilities;
+use driftless_machine::internal::{Checkpoint, CheckpointFiles, Converter, Forkable, Release};
+use driftless_machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use parking_lot::RwLockWriteGuard;
 use std::fmt;
 use std::sync::Arc;
@@ -66,10 +66,6 @@ pub struct Store {
     batch_timer: Option<BatchTimer>,
     /// The size of a snapshot or a checkpoint after the last batch. It can be read without the lock.
     saved_bytes: AtomicU64,
-    /// The commands of the next batch whose clients wait at this member. `None`: all.
-    awaited: Option<Vec<usize>>,
-    /// The protocol on which the members have agreed.
-    protocol: u16,
 }
 
 impl Store {
@@ -85,13 +81,7 @@ impl Store {
     /// maximum. For tests: small segments are released more often.
     pub fn with_segment_bytes(segment_bytes: usize) -> Self {
         let shared = Arc::new(Shared::new(StoreState::new(segment_bytes), segment_bytes));
-        Self {
-            shared,
-            batch_timer: None,
-            saved_bytes: AtomicU64::new(0),
-            awaited: None,
-            protocol: 0,
-        }
+        Self { shared, batch_timer: None, saved_bytes: AtomicU64::new(0) }
     }
 
     pub(crate) fn from_state(state: StoreState, eviction: Option<Eviction>) -> Self {
@@ -100,7 +90,7 @@ impl Store {
         if let Some(eviction) = eviction {
             shared.eviction.get_or_init(|| eviction).has_state.store(true, Ordering::Relaxed);
         }
-        Self { shared, batch_timer: None, saved_bytes, awaited: None, protocol: 0 }
+        Self { shared, batch_timer: None, saved_bytes }
     }
 
     /// Calls `hook` after each batch, with its duration by `clock` and the number of its commands.
@@ -188,7 +178,7 @@ impl Store {
         self.shared.publish_leases();
     }
 
-    fn apply_if_short(&self, commands: &[Bytes]) -> Option<Vec<Bytes>> {
+    fn apply_if_short(&self, Batch { commands, context, .. }: &Batch<'_>) -> Option<Vec<Bytes>> {
         if !cost::is_small(commands) {
             return None;
         }
@@ -206,18 +196,19 @@ impl Store {
                 budget.command(command, entry)?;
             }
         }
-        Some(self.apply_locked(state, commands.into_iter(), Pace::Short))
+        Some(self.apply_locked(state, commands.into_iter(), context, Pace::Short))
     }
 
     fn apply_locked(
         &self,
         mut state: RwLockWriteGuard<'_, StoreState>,
         commands: impl ExactSizeIterator<Item = Decoded>,
+        context: &BatchContext,
         pace: Pace,
     ) -> Vec<Bytes> {
         let timed = self.batch_timer.as_ref().map(|timer| (timer, (timer.clock)()));
         let mut replies = Vec::with_capacity(commands.len());
-        let mut awaited = self.awaited.as_ref().map(|commands| commands.iter().peekable());
+        let mut awaited = context.awaited.as_ref().map(|commands| commands.iter().peekable());
         let revision_before = state.revision;
         let written_before = state.written;
         let lease_commands_before = state.leases.commands;
@@ -229,7 +220,12 @@ impl Store {
                 RwLockWriteGuard::bump(&mut state);
             }
             let is_awaited = awaited.as_mut().is_none_or(|it| it.next_if_eq(&&n).is_some());
-            replies.push(apply(&mut state, command, is_awaited, self.protocol >= MEASURES_FIRST));
+            replies.push(apply(
+                &mut state,
+                command,
+                is_awaited,
+                context.protocol >= MEASURES_FIRST,
+            ));
             if std::mem::take(&mut state.is_cleared) {
                 self.shared.generation.fetch_add(1, Ordering::Release);
             }
@@ -278,26 +274,19 @@ impl StateMachine for Store {
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
         let commands = batch.commands.iter().map(Command::decode_with_caller);
-        let replies = self.apply_locked(self.shared.state.write(), commands, Pace::Long);
+        let replies =
+            self.apply_locked(self.shared.state.write(), commands, batch.context, Pace::Long);
         let steps = &self.shared.long_batch_steps;
         steps.store(steps.load(Ordering::Relaxed).next_multiple_of(2), Ordering::Relaxed);
         replies
     }
 
     fn try_apply(&mut self, batch: &Batch<'_>) -> Option<Vec<Bytes>> {
-        let replies = self.apply_if_short(batch.commands);
+        let replies = self.apply_if_short(batch);
         if replies.is_none() {
             self.shared.long_batch_steps.fetch_or(1, Ordering::Relaxed);
         }
         replies
-    }
-
-    fn use_awaited(&mut self, commands: Vec<usize>) {
-        self.awaited = Some(commands);
-    }
-
-    fn use_protocol(&mut self, protocol: u16) {
-        self.protocol = protocol;
     }
 
     fn newest_version(&self) -> u32 {
@@ -324,10 +313,6 @@ impl StateMachine for Store {
         self.saved_bytes.load(Ordering::Relaxed)
     }
 
-    fn needs_verified_snapshot(&self) -> bool {
-        false
-    }
-
     fn restore(&mut self, snapshot: &mut dyn std::io::Read) -> Result<(), RestoreError> {
         self.replace_state(restore(
             snapshot,
@@ -337,8 +322,12 @@ impl StateMachine for Store {
         Ok(())
     }
 
-    fn checkpoint_files(&mut self) -> Option<&mut dyn CheckpointFiles> {
-        self.shared.eviction.get().is_some().then_some(self)
+    fn abilities() -> Abilities<Self> {
+        Abilities {
+            needs_verified_snapshot: false,
+            checkpoint_files: |store| store.shared.eviction.get().is_some().then_some(store),
+            ..Abilities::default()
+        }
     }
 }
 

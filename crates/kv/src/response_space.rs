@@ -2,7 +2,7 @@
 
 use crate::key_value::KeyValue;
 use crate::store::record::Record;
-use driftless_machine::KEPT_REPLY_BYTES_MAX;
+use driftless_machine::internal::KEPT_REPLY_BYTES_MAX;
 use std::ops::AddAssign;
 
 /// How much the ranges of a transaction may return. All members must use the same value.

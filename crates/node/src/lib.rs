@@ -45,6 +45,7 @@ mod snapshots;
 mod storage;
 mod timekeeper;
 
+pub use apply::job::{ApplyJob, BatchOutcome};
 pub use apply::portable::{ContinuedLog, PortableEntry};
 pub use apply::replay::Replay;
 pub use apply::restored_state::{
@@ -59,17 +60,17 @@ pub use envelope::command_in;
 #[doc(inline)]
 pub use node::Node;
 pub use node::leadership::successors::Priority;
-pub use node::machine_port::{applied_position, apply_detached, apply_inline, try_apply_inline};
 pub use node::member_changes::Readmission;
 pub use node::shared::Memory;
 pub use node::steps::StepBuffers;
 pub use peers::cluster::Lineage;
 pub use port::*;
 pub use snapshots::snapshot_port::{FirstState, SnapshotPort, read_sidecar};
+pub use snapshots::task::{MachineAccess, SnapshotTask};
 pub use storage::cache::CachedEntries;
 pub use storage::log_port::run_log_jobs;
+pub use storage::log_space::FullDisks;
 pub use storage::log_space::record_bytes;
-pub use storage::log_space::{FreesSpace, FullDisks};
 pub use storage::memory_log::MemoryLog;
 pub use storage::payloads::Payloads;
 pub use storage::recovery::cluster_after_recovery;

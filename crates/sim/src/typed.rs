@@ -268,7 +268,7 @@ impl<A: Backend> Workload<Typed<A>> for Callers<'_, A> {
         let disk = self.disks.of_members.entry(id).or_default();
         let mut machine = on_test_disk(Typed::new(), disk, is_older);
         if id == NodeId(1) {
-            machine.enable_checks();
+            driftless_node::Machine::enable_checks(&mut machine);
         }
         inspected(machine, move |step| lock(&ledger).check(&step, &*invariant))
     }

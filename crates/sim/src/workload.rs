@@ -175,7 +175,7 @@ pub enum Ask {
 }
 
 /// The machine's complete state, as its snapshot encodes it.
-pub(crate) fn frozen_bytes<M: StateMachine>(machine: &mut M) -> Vec<u8> {
+pub(crate) fn frozen_bytes(machine: &mut dyn driftless_node::Machine) -> Vec<u8> {
     read_all(machine.snapshot())
 }
 

@@ -3,7 +3,7 @@
 pub use crate::engine::trace::Narrator;
 pub use crate::simulation::Outcome;
 
-use crate::erased::{AnyMachine, GroupWorkload, RemoteApp, Workloads, erase_workload};
+use crate::erased::{GroupWorkload, RemoteApp, Workloads, downcast, erase_workload};
 use crate::faults::Spoil;
 use crate::observer::Observer;
 use crate::property::Violated;
@@ -111,8 +111,8 @@ impl<'a, M: StateMachine, W: Workload<M>> World<'a, M, W> {
     /// At the end, the members must have the same state again. If no majority agrees, the operator chooses one.
     #[must_use]
     pub fn diverging(mut self, mut spoil: impl FnMut(&mut M, u64) + 'a) -> Self {
-        self.spoil = Some(Box::new(move |machine: &mut AnyMachine, number| {
-            spoil(machine.downcast(), number);
+        self.spoil = Some(Box::new(move |machine: &mut dyn driftless_node::Machine, number| {
+            spoil(downcast(machine), number);
         }));
         self
     }

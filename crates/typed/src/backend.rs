@@ -4,10 +4,10 @@
 //! (`in_memory.rs`) and a database (`in_database/`).
 
 use crate::backend_types::BackendTypes;
-use crate::replica::{Execute, Output, Replica, Ticks};
+use crate::replica::{Execute, Output, Replica};
 use crate::state::State;
-use driftless_machine::{Batch, Durable, ExportedState, Failure, Snapshot, SyncJob};
-use driftless_node::codec::Version;
+use driftless_machine::internal::ExportedState;
+use driftless_machine::{Batch, Durable, Failure, Snapshot, SyncJob};
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
@@ -28,16 +28,6 @@ pub trait Backend: BackendTypes {
 pub enum Purpose {
     Snapshot,
     Comparison,
-}
-
-/// A batch, and its conditions.
-pub struct Work<'a> {
-    pub(crate) batch: &'a Batch<'a>,
-    pub(crate) version: u32,
-    pub(crate) protocol: Version,
-    pub(crate) ticks: Ticks,
-    /// Whether the member runs in a test.
-    pub(crate) has_checks: bool,
 }
 
 /// Keeps the state `A`. An error of type `String` means that the member cannot continue.
@@ -64,12 +54,12 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
         Ok(())
     }
 
-    /// See [`StateMachine::check_database`](driftless_machine::StateMachine::check_database).
+    /// See [`Abilities::check_database`](driftless_machine::internal::Abilities::check_database).
     fn check_database(_: &Path) -> Result<(), String> {
         Err("this application keeps its state in a struct".into())
     }
 
-    /// See [`StateMachine::export`](driftless_machine::StateMachine::export).
+    /// See [`Abilities::export`](driftless_machine::internal::Abilities::export).
     fn export(_: &State<A>) -> Result<Option<ExportedState>, String> {
         Ok(None)
     }
@@ -88,6 +78,9 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
         None
     }
 
+    /// The member runs in a test, so `apply` may make slow checks.
+    fn enable_checks(&mut self) {}
+
     /// Returns once no snapshot or comparison needs the state to stay as it is.
     fn release_state(&mut self) {}
 
@@ -95,7 +88,7 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     fn apply(
         &mut self,
         replica: &mut Replica<A>,
-        work: Work<'_>,
+        batch: &Batch<'_>,
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure>;
 

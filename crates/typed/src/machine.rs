@@ -1,7 +1,7 @@
 //! An application as a state machine of the byte interface.
 
 use crate::app::App;
-use crate::backend::{Backend, Purpose, Store, TestDisk, TestDiskOf, Work};
+use crate::backend::{Backend, Purpose, Store, TestDisk, TestDiskOf};
 use crate::backend_types::BackendQueries;
 use crate::encoding::{decode_request, decode_tolerantly};
 use crate::entry::{Entry, succeeded};
@@ -9,14 +9,11 @@ use crate::error::CallError;
 use crate::interrupt::Stopwatch;
 use crate::panics::catching;
 use crate::reader::Reader;
-use crate::replica::{Inspect, Output, Replica, Step, Ticks};
+use crate::replica::{Inspect, Output, Replica, Step};
 use crate::state::State;
 use bytes::Bytes;
-use driftless_machine::{
-    Batch, Durable, ExportedState, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine,
-    SyncJob, Tick,
-};
-use driftless_node::codec::Version;
+use driftless_machine::internal::{Abilities, Replies};
+use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, SyncJob};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -38,14 +35,8 @@ pub struct Typed<A: Backend> {
     newest_version: u32,
     /// The entry with this program's `Default`, until the cluster has its initial state.
     initial: Option<Bytes>,
-    version: u32,
-    protocol: Version,
-    ticks: Ticks,
-    reply_bytes_max: usize,
     next_timer: Option<Duration>,
     failure: Option<Failure>,
-    /// Those of the last batch.
-    reply_digests: Vec<ReplyDigest>,
     has_checks: bool,
     inspect: Option<Box<Inspect<A>>>,
 }
@@ -62,13 +53,8 @@ impl<A: Backend> Typed<A> {
             directory: None,
             newest_version: A::RULES.version,
             initial,
-            version: 0,
-            protocol: Version::FIRST,
-            ticks: Ticks::default(),
-            reply_bytes_max: usize::MAX,
             next_timer: None,
             failure: None,
-            reply_digests: Vec::new(),
             has_checks: false,
             inspect: None,
         }
@@ -88,37 +74,52 @@ impl<A: Backend> Typed<A> {
         machine
     }
 
+    /// Applies a batch. After a failure, there are no replies, and no reader sees the state again.
+    fn apply_batch(&mut self, batch: &Batch<'_>) -> Replies {
+        self.store.release_state();
+        let state = self.reader.state.clone();
+        let mut locked = state.write();
+        let Ok(replica) = locked.as_mut() else { return Replies::default() };
+
+        match self.apply_to(replica, batch) {
+            Ok(replies) => {
+                // A subscriber that wakes up must find the state unlocked.
+                let steps = replica.steps;
+                drop(locked);
+                state.feed.advance(steps);
+                replies
+            }
+            Err(failure) => {
+                state.facts.lock().failure = Some(failure.why.clone());
+                *locked = Err(failure.why.clone());
+                self.failure = Some(failure);
+                Replies::default()
+            }
+        }
+    }
+
     fn apply_to(
         &mut self,
         replica: &mut Replica<A>,
         batch: &Batch<'_>,
-    ) -> Result<Vec<Bytes>, Failure> {
-        let (ticks, began) = (std::mem::take(&mut self.ticks), Stopwatch::now());
-        let has_ticks = ticks.first.is_some() || !ticks.later.is_empty();
+    ) -> Result<Replies, Failure> {
+        let began = Stopwatch::now();
         let feed = &*self.reader.state.feed;
         let mut output =
             Output::new(batch.commands.len(), self.has_checks || self.inspect.is_some());
-        (output.feed, output.inspect) = (Some(feed), self.inspect.as_deref());
-        output.reply_bytes_left = self.reply_bytes_max;
-        output.digests = std::mem::take(&mut self.reply_digests);
-        output.digests.clear();
+        output.feed = Some(feed);
+        output.inspect = self.inspect.as_deref();
+        output.reply_bytes_left = batch.context.reply_bytes_max;
 
-        let work = Work {
-            batch,
-            version: self.version,
-            protocol: self.protocol,
-            ticks,
-            has_checks: self.has_checks,
-        };
-        self.store.apply(replica, work, &mut output)?;
+        self.store.apply(replica, batch, &mut output)?;
 
+        // The events of a transaction become visible only after its commit.
         let Output { replies, digests, held, .. } = output;
         if let Some(held) = held {
             feed.accept(held);
         }
-        self.reply_digests = digests;
-        self.note_state(replica, began, has_ticks);
-        Ok(replies)
+        self.note_state(replica, began, batch.context.has_ticks());
+        Ok(Replies { bytes: replies, digests })
     }
 
     /// The state has come from a snapshot or from the disk.
@@ -225,29 +226,8 @@ impl<A: Backend> StateMachine for Typed<A> {
         self.store.sync_job()
     }
 
-    fn check_database(&self, file: &Path) -> Result<(), String> {
-        A::Store::check_database(file)
-    }
-
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        self.store.release_state();
-        let state = self.reader.state.clone();
-        let mut locked = state.write();
-        let Ok(replica) = locked.as_mut() else { return Vec::new() };
-        let (applied, steps) = (self.apply_to(replica, batch), replica.steps);
-        match applied {
-            Ok(replies) => {
-                // A subscriber that wakes up must find the state unlocked.
-                drop(locked);
-                state.feed.advance(steps);
-                replies
-            }
-            Err(failure) => {
-                state.facts.lock().failure = Some(failure.why.clone());
-                (*locked, self.failure) = (Err(failure.why.clone()), Some(failure));
-                Vec::new()
-            }
-        }
+        self.apply_batch(batch).bytes
     }
 
     /// Any command can take long: a `HashMap` with a million keys needs a second to grow.
@@ -267,10 +247,6 @@ impl<A: Backend> StateMachine for Typed<A> {
         Some(self.store.freeze(&self.reader.state, Purpose::Comparison))
     }
 
-    fn reply_digests(&self, out: &mut Vec<ReplyDigest>) {
-        out.extend_from_slice(&self.reply_digests);
-    }
-
     fn frees_space(entry: &Bytes) -> bool {
         // Without a session, no client could send a command that does.
         let Some(Entry::Command { command, .. }) = Entry::decode(entry) else { return true };
@@ -282,36 +258,8 @@ impl<A: Backend> StateMachine for Typed<A> {
         self.newest_version
     }
 
-    fn use_version(&mut self, version: u32) {
-        self.version = version;
-    }
-
-    fn use_protocol(&mut self, protocol: u16) {
-        self.protocol = Version(protocol);
-    }
-
-    fn warning(reader: &Reader<A>) -> Option<String> {
-        reader.warning()
-    }
-
-    fn export(reader: &Reader<A>) -> io::Result<Option<ExportedState>> {
-        A::Store::export(&reader.state).map_err(io::Error::other)
-    }
-
     fn time_since(&self) -> Option<u32> {
         Some(0)
-    }
-
-    fn use_tick(&mut self, tick: Tick) {
-        self.ticks.first = Some(tick);
-    }
-
-    fn takes_later_ticks(&self) -> bool {
-        true
-    }
-
-    fn use_later_ticks(&mut self, ticks: Vec<(usize, Tick)>) {
-        self.ticks.later = ticks;
     }
 
     fn next_timer(&self) -> Option<Duration> {
@@ -322,37 +270,9 @@ impl<A: Backend> StateMachine for Typed<A> {
         self.failure.clone()
     }
 
-    fn use_reply_limit(&mut self, bytes_max: usize) {
-        self.reply_bytes_max = bytes_max;
-    }
-
-    fn enable_checks(&mut self) {
-        self.has_checks = true;
-    }
-
-    fn metrics(reader: &Reader<A>) -> Vec<(&'static str, &'static str, f64)> {
-        reader.metrics()
-    }
-
     /// The checkpoint of a database does not depend on its size.
     fn snapshot_bytes(&self) -> u64 {
         if A::Store::HAS_FILES { 0 } else { self.reader.state.facts.lock().bytes as u64 }
-    }
-
-    fn initial_command(&self) -> Option<Bytes> {
-        self.initial.clone()
-    }
-
-    fn needs_directory() -> bool {
-        A::Store::HAS_FILES
-    }
-
-    fn takes_any_bytes() -> bool {
-        false
-    }
-
-    fn needs_verified_snapshot(&self) -> bool {
-        false
     }
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
@@ -368,6 +288,26 @@ impl<A: Backend> StateMachine for Typed<A> {
         // The file is intact, so the snapshot of another member would not help.
         self.failure = Some(Failure { command: None, why: why.clone() });
         Err(io::Error::new(io::ErrorKind::InvalidData, why).into())
+    }
+
+    fn abilities() -> Abilities<Self> {
+        Abilities {
+            apply: Self::apply_batch,
+            takes_later_ticks: true,
+            takes_any_bytes: false,
+            initial_command: |machine| machine.initial.clone(),
+            enable_checks: |machine| {
+                machine.has_checks = true;
+                machine.store.enable_checks();
+            },
+            needs_directory: A::Store::HAS_FILES,
+            needs_verified_snapshot: false,
+            checkpoint_files: |_| None,
+            check_database: |file| A::Store::check_database(file).map_err(io::Error::other),
+            export: |reader| A::Store::export(&reader.state).map_err(io::Error::other),
+            metrics: Reader::metrics,
+            warning: Reader::warning,
+        }
     }
 }
 

@@ -12,7 +12,9 @@ use crate::panics::{applying, catching};
 use crate::sessions::{Fingerprint, Sessions};
 use crate::stored::{Stored, decode, foreign};
 use bytes::Bytes;
-use driftless_machine::{Failure, ReplyDigest, Tick};
+use driftless_machine::Batch;
+use driftless_machine::internal::ReplyDigest;
+use driftless_machine::{Failure, Tick};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -76,15 +78,6 @@ pub struct Step<'a, A> {
 
 pub(crate) type Inspect<A> = dyn Fn(Step<'_, A>) -> Result<(), String> + Send;
 
-/// The ticks of a batch.
-#[derive(Default)]
-pub(crate) struct Ticks {
-    /// The tick with which the batch begins.
-    pub(crate) first: Option<Tick>,
-    /// The further ticks, each with the number of commands before it.
-    pub(crate) later: Vec<(usize, Tick)>,
-}
-
 /// The output of a batch, besides the new state.
 pub struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
@@ -104,10 +97,16 @@ pub struct Output<'a, A> {
 
 impl<A> Output<'_, A> {
     pub(crate) fn new(commands: usize, is_checked: bool) -> Self {
-        let (replies, hash) = (Vec::with_capacity(commands), is_checked.then_some(0));
-        let (digests, feed, held, inspect) = Default::default();
-        let buffers = ResultBuffers::new(commands);
-        Self { replies, digests, reply_bytes_left: usize::MAX, hash, feed, held, inspect, buffers }
+        Self {
+            replies: Vec::with_capacity(commands),
+            digests: Vec::with_capacity(commands),
+            reply_bytes_left: usize::MAX,
+            hash: is_checked.then_some(0),
+            feed: None,
+            held: None,
+            inspect: None,
+            buffers: ResultBuffers::new(commands),
+        }
     }
 
     /// The batch begins, perhaps for a second time. Its commands can be undone, and it cannot end early.
@@ -129,19 +128,20 @@ impl<A: BackendTypes> Replica<A> {
     /// Applies a batch, or its first commands. After an error, the state may be half changed.
     pub(crate) fn apply<E: Execute<A>>(
         &mut self,
-        version: u32,
-        ticks: &Ticks,
-        entries: &[Bytes],
+        batch: &Batch<'_>,
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure> {
-        self.version = self.version.max(version);
+        assert!(output.replies.is_empty(), "the number of replies counts the applied commands");
+        let Batch { commands: entries, context, .. } = *batch;
+        self.version = self.version.max(context.version);
+
         let mut command = None;
         applying(command);
         let applied = catching(|| {
-            if let Some(tick) = ticks.first {
+            if let Some(tick) = context.tick {
                 self.apply_tick::<E>(tick, output)?;
             }
-            let mut later_ticks = ticks.later.iter().enumerate().peekable();
+            let mut later_ticks = context.later_ticks.iter().enumerate().peekable();
             loop {
                 let done = output.replies.len();
                 if let Some((number, (_, tick))) = later_ticks.next_if(|(_, it)| it.0 == done) {

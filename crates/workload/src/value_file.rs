@@ -166,7 +166,7 @@ impl ValueStorage for ValueFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use driftless_node::machine::CheckpointFiles as _;
+    use driftless_node::machine::internal::CheckpointFiles as _;
     use driftless_node::machine::{AppliedPosition, Batch, StateMachine as _};
 
     #[test]
@@ -177,7 +177,7 @@ mod tests {
             driftless_kv::PutRequest { key: "k".into(), value: "v".into(), ..Default::default() };
         let commands = &[driftless_kv::Command::Put(put).encode()];
         let through = AppliedPosition { term: 1, index: 1 };
-        store.apply(&Batch { through, commands, sidecar: &|_| bytes::Bytes::new() });
+        store.apply(&Batch { through, ..Batch::new(commands) });
 
         // The first sync is that of the directory.
         disk.fail_syncs_after(1, 1);

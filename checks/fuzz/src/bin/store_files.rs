@@ -10,7 +10,8 @@ mod random;
 mod value_disk;
 
 use driftless_kv::Store;
-use driftless_machine::{AppliedPosition, Batch, CheckpointFiles, Snapshot, StateMachine};
+use driftless_machine::internal::{CheckpointFiles};
+use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine};
 use random::Random;
 use std::sync::{Arc, LazyLock};
 use value_disk::Disk;
@@ -70,7 +71,7 @@ fn apply_commands(store: &mut Store, count: usize) {
     let mut random = Random(4);
     let commands: Vec<_> = (0..count).map(|_| random.command(15).encode()).collect();
     let through = AppliedPosition { term: 1, index: 1 };
-    store.apply(&Batch { through, commands: &commands, sidecar: &|_| bytes::Bytes::new() });
+    store.apply(&Batch { through, ..Batch::new(&commands) });
 }
 
 fn bytes_of(mut frozen: Box<dyn Snapshot>) -> Vec<u8> {

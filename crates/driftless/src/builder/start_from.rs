@@ -56,7 +56,7 @@ impl<M: StateMachine> Builder<M> {
         let supported =
             Versions { protocol: Version::NEWEST, machine: self.machine.newest_version() };
         let (Export { last, agreed, state, .. }, checksum) =
-            self.read_state(file, supported).map_err(refused)?;
+            Self::read_state(file, supported).map_err(refused)?;
         self.check_verified(file, checksum)?;
         if !supported.covers(agreed) {
             return Err(refused(ExportFileError::OlderProgram { supported, agreed }));
@@ -75,11 +75,12 @@ impl<M: StateMachine> Builder<M> {
             .map_err(StartError::Restore)
     }
 
-    fn read_state(&self, file: &Path, own: Versions) -> Result<(Export, u64), ExportFileError> {
+    fn read_state(file: &Path, own: Versions) -> Result<(Export, u64), ExportFileError> {
         if !export_file::is_plain_database(file)? {
             return export_file::read(file);
         }
-        self.machine.check_database(file).map_err(ExportFileError::Database)?;
+        (M::abilities().check_database)(file)
+            .map_err(|why| ExportFileError::Database(why.to_string()))?;
         Ok(export_file::read_database(file, own)?)
     }
 }

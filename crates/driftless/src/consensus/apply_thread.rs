@@ -2,31 +2,31 @@
 //! they could take long. Such a state machine is frozen there too. It moves to this thread and back.
 
 use crate::inbox::{Inbox, Message, PanicGuard};
-use driftless_node::machine::{Snapshot, StateMachine};
-use driftless_node::{Event, Freeze};
+use driftless_node::machine::Snapshot;
+use driftless_node::{BatchOutcome, Event, Freeze, Machine};
 use std::io;
 use std::sync::{Arc, mpsc};
 use tokio::sync::oneshot;
 
-/// Applies a batch, and returns the event with the replies.
-pub(crate) type ApplyWork<M> = Box<dyn FnOnce(&mut M) -> Event + Send>;
+/// Applies a batch.
+pub(crate) type ApplyWork = Box<dyn FnOnce(&mut dyn Machine) -> BatchOutcome + Send>;
 
-enum Work<M> {
-    Apply(ApplyWork<M>),
+enum Work {
+    Apply(ApplyWork),
     Freeze(Freeze, mpsc::Sender<Box<dyn Snapshot>>),
 }
 
 /// The consensus thread's side of the thread. Dropping it ends the thread.
-pub(crate) struct ApplyThread<M> {
-    work: mpsc::Sender<(M, Work<M>)>,
-    returned: mpsc::Receiver<M>,
+pub(crate) struct ApplyThread {
+    work: mpsc::Sender<(Box<dyn Machine>, Work)>,
+    returned: mpsc::Receiver<Box<dyn Machine>>,
     ended: oneshot::Receiver<()>,
 }
 
-impl<M: StateMachine> ApplyThread<M> {
+impl ApplyThread {
     /// Starts the thread.
     pub(crate) fn start(name: String, inbox: Arc<Inbox>) -> io::Result<Self> {
-        let (work, waiting) = mpsc::channel::<(M, Work<M>)>();
+        let (work, waiting) = mpsc::channel::<(Box<dyn Machine>, Work)>();
         let (back, returned) = mpsc::channel();
         let (end, ended) = oneshot::channel();
         std::thread::Builder::new().name(name).spawn(move || {
@@ -36,10 +36,10 @@ impl<M: StateMachine> ApplyThread<M> {
                 let message = match work {
                     Work::Apply(apply) => {
                         inbox.wait_for_budget();
-                        Message::Event(Box::new(apply(&mut machine)))
+                        Message::Event(Box::new(Event::Applied(apply(machine.as_mut()))))
                     }
                     Work::Freeze(freeze, frozen) => {
-                        let _ = freeze.of(&mut machine).map(|it| frozen.send(it));
+                        let _ = freeze.of(machine.as_mut()).map(|it| frozen.send(it));
                         Message::Frozen
                     }
                 };
@@ -53,20 +53,20 @@ impl<M: StateMachine> ApplyThread<M> {
     }
 
     /// Submits a batch.
-    pub(crate) fn submit(&self, machine: M, work: ApplyWork<M>) {
+    pub(crate) fn submit(&self, machine: Box<dyn Machine>, work: ApplyWork) {
         // Fails only if the thread panicked, which the consensus thread learns from the inbox.
         let _ = self.work.send((machine, Work::Apply(work)));
     }
 
     /// Freezes the state machine on this thread. The first read of the result waits for that.
-    pub(crate) fn freeze(&self, machine: M, freeze: Freeze) -> Box<dyn Snapshot> {
+    pub(crate) fn freeze(&self, machine: Box<dyn Machine>, freeze: Freeze) -> Box<dyn Snapshot> {
         let (sender, arriving) = mpsc::channel();
         let _ = self.work.send((machine, Work::Freeze(freeze, sender)));
         Box::new(Promised { arriving, frozen: None })
     }
 
     /// The state machine, after an [`Event::Applied`] or a [`Message::Frozen`].
-    pub(crate) fn take_machine(&self) -> Option<M> {
+    pub(crate) fn take_machine(&self) -> Option<Box<dyn Machine>> {
         self.returned.try_recv().ok()
     }
 

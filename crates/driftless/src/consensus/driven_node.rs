@@ -3,12 +3,11 @@
 use crate::aborting;
 use crate::consensus::apply_thread::ApplyWork;
 use crate::consensus::leadership::Follower;
-use driftless_node::machine::{Snapshot, StateMachine};
+use driftless_node::machine::Snapshot;
 use driftless_node::raft::{Index, Moment, NodeId, Time};
 use driftless_node::{
     Action, ApplyJob, Comparison, ComparisonDone, ComparisonJob, Election, Event, Freeze,
-    FullDisks, Lineage, Members, Node, Readmission, Status, VersionStatus, Waits, apply_detached,
-    try_apply_inline,
+    FullDisks, Lineage, Members, Node, Readmission, Status, VersionStatus, Waits,
 };
 use std::collections::BTreeMap;
 use std::time::UNIX_EPOCH;
@@ -90,12 +89,10 @@ pub(crate) trait DrivenNode: Send + 'static {
     }
     /// Handles the result of such a job, and the time that it took.
     fn comparison_done(&mut self, _: Moment, _: ComparisonDone, _: u64, _: &mut Vec<Action>) {}
-    /// Notes the timers and the failure of the state machine, after it has changed.
-    fn observe_machine<M: StateMachine>(&mut self, _: &M, _: &mut Vec<Action>) {}
-    /// Applies commands to the state machine, unless it declines them.
-    fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event>;
-    /// Prepares declined commands for another thread.
-    fn detach<M: StateMachine>(&self, job: ApplyJob) -> ApplyWork<M>;
+    /// Prepares a batch that the state machine has declined for another thread.
+    fn detach(&self, job: Box<ApplyJob>) -> ApplyWork {
+        Box::new(|machine| job.run(machine))
+    }
 }
 
 impl DrivenNode for Node {
@@ -106,10 +103,6 @@ impl DrivenNode for Node {
     fn flush(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         self.set_wall_clock(UNIX_EPOCH.elapsed().unwrap_or_default());
         Node::flush(self, moment, actions);
-    }
-
-    fn observe_machine<M: StateMachine>(&mut self, machine: &M, actions: &mut Vec<Action>) {
-        Node::observe_machine(self, machine, actions);
     }
 
     fn deadline(&self) -> Option<Time> {
@@ -212,16 +205,11 @@ impl DrivenNode for Node {
         Node::comparison_done(self, moment, done, busy_us, actions);
     }
 
-    fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event> {
-        try_apply_inline(self, machine, job)
-    }
-
-    fn detach<M: StateMachine>(&self, job: ApplyJob) -> ApplyWork<M> {
-        let apply = apply_detached(self, job);
+    fn detach(&self, job: Box<ApplyJob>) -> ApplyWork {
         if cfg!(panic = "abort") {
             let entries = self.entries_of_batch();
-            return Box::new(|machine| aborting::naming_entry(entries, || apply(machine)));
+            return Box::new(|machine| aborting::naming_entry(entries, || job.run(machine)));
         }
-        Box::new(apply)
+        Box::new(|machine| job.run(machine))
     }
 }

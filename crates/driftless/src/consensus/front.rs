@@ -109,11 +109,13 @@ impl Front {
 
     pub(crate) fn snapshot_done(&mut self, done: &SnapshotDone) {
         match done {
-            SnapshotDone::Saved { result: Ok(meta) } => self.file_demands.answer(Some(meta.last)),
-            SnapshotDone::Saved { result: Err(why) }
-            | SnapshotDone::Synced { result: Err(why) } => {
-                self.snapshot_demands.fail(why);
-                self.file_demands.fail(why);
+            SnapshotDone::Saved { result: Ok(meta), is_whole: true } => {
+                self.file_demands.answer(Some(meta.last));
+            }
+            SnapshotDone::Saved { result: Err(failure), .. } => {
+                let why = failure.to_string();
+                self.snapshot_demands.fail(&why);
+                self.file_demands.fail(&why);
             }
             _ => {}
         }

@@ -21,7 +21,7 @@ use crate::consensus::apply_thread::ApplyThread;
 use crate::consensus::deadline_timer::DeadlineTimer;
 use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::front::Front;
-use crate::consensus::machine_place::{MachinePlace, PRESENT};
+use crate::consensus::machine_place::MachinePlace;
 use crate::consensus::report_logger::{ReportLogger, log_pause};
 use crate::consensus::views::StatusPublishers;
 use crate::consensus::wait_history::TurnTimes;
@@ -33,12 +33,11 @@ use crate::links::Dialler;
 use crate::metrics::{Counters, add};
 use crate::storage::log_worker::LogWorker;
 use crate::storage::snapshot_thread::{SnapshotThread, SnapshotWork};
-use driftless_node::machine::{Snapshot, StateMachine};
 use driftless_node::raft::{Moment, Time};
 use driftless_node::{
-    Action, ApplyJob, Event, Freeze, LinkId, LogDone, LogJob, Report, SnapshotDone, SnapshotJob,
-    StopReason,
+    Action, ApplyJob, Event, LinkId, LogDone, LogJob, Report, SnapshotDone, SnapshotJob, StopReason,
 };
+use driftless_node::{Machine, MachineAccess};
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -53,12 +52,12 @@ pub(crate) const FAILED_DISK_TIMEOUT: Duration = Duration::from_secs(10);
 const APPLY_TIME_MAX: Duration = Duration::from_millis(2);
 
 /// The state of a consensus thread.
-pub(crate) struct Consensus<N, M> {
+pub(crate) struct Consensus<N> {
     node: N,
-    machine: MachinePlace<M>,
+    machine: MachinePlace,
     inbox: Arc<Inbox>,
     log: LogWorker,
-    snapshots: SnapshotThread<M>,
+    snapshots: SnapshotThread,
     clock: Clock,
     random: fastrand::Rng,
     counters: Arc<Counters>,
@@ -92,14 +91,14 @@ enum Turn {
     Stop(Ended),
 }
 
-impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
+impl<N: DrivenNode> Consensus<N> {
     #[expect(clippy::too_many_arguments, reason = "one owner of everything, made in one place")]
     pub(crate) fn new(
         node: N,
-        machine: M,
+        machine: Box<dyn Machine>,
         inbox: Arc<Inbox>,
         log: impl Into<LogWorker>,
-        snapshots: SnapshotThread<M>,
+        snapshots: SnapshotThread,
         clock: Clock,
         random: fastrand::Rng,
         counters: Arc<Counters>,
@@ -132,6 +131,11 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         }
     }
 
+    /// Sets the actions that the node has returned before its first event.
+    pub(crate) fn beginning_with(self, actions: Vec<Action>) -> Self {
+        Self { actions, ..self }
+    }
+
     /// Sets the logger for the node's reports.
     pub(crate) fn log_reports_with(self, report_logger: ReportLogger) -> Self {
         Self { report_logger, ..self }
@@ -140,7 +144,6 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     /// Runs the node until it is stopped or stops by itself.
     pub(crate) async fn run(mut self) -> Ended {
         let closing = CloseInbox(self.inbox.clone());
-        self.node.observe_machine(self.machine.here.as_ref().expect(PRESENT), &mut self.actions);
         // A new node may already have actions, such as loading its snapshot.
         let mut turn = self.finish_turn();
         let ended = loop {
@@ -256,7 +259,7 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
         match message {
             Message::Event(event) => {
                 match &*event {
-                    Event::Applied { .. } => self.machine.take_back(),
+                    Event::Applied(_) => self.machine.take_back(),
                     Event::Snapshot(done) => {
                         if matches!(done, SnapshotDone::Loaded { .. }) {
                             self.machine.here = self.snapshots.take_machine();
@@ -337,11 +340,6 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
 
     fn handle_event(&mut self, now: Time, event: Event) {
         let moment = self.moment(now);
-        if matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. }))
-            && let Some(machine) = &self.machine.here
-        {
-            self.node.observe_machine(machine, &mut self.actions);
-        }
         self.node.handle(moment, event, &mut self.actions);
     }
 
@@ -463,75 +461,41 @@ impl<N: DrivenNode, M: StateMachine> Consensus<N, M> {
     fn run_deferred(&mut self, action: Action) {
         match action {
             Action::Apply(job) => self.apply(job),
-            Action::Snapshot(job) => {
-                let work = self.snapshot_work(job);
-                self.snapshots.submit(work);
-            }
+            Action::Snapshot(job) => self.submit_snapshot_job(job),
             _ => unreachable!("only commands to apply and snapshot jobs are in the list"),
         }
     }
 
-    /// Adds the part of the state machine that a job needs.
-    fn snapshot_work(&mut self, job: SnapshotJob) -> SnapshotWork<M> {
-        match job {
-            SnapshotJob::Save { meta, sidecar, maker } => {
-                SnapshotWork::Save { meta, sidecar, maker, frozen: self.freeze_snapshot() }
-            }
-            SnapshotJob::Copy { meta, sidecar, maker } => {
-                if let Some(files) = self.machine.here.as_mut().expect(PRESENT).checkpoint_files() {
-                    add(&self.counters.snapshots_begun, 1);
-                    SnapshotWork::Stream { meta, sidecar, maker, frozen: files.freeze_copy() }
-                } else {
-                    SnapshotWork::Copy { meta, sidecar, maker, frozen: self.freeze_snapshot() }
-                }
-            }
-            SnapshotJob::Checkpoint { meta, sidecar } => {
-                add(&self.counters.snapshots_begun, 1);
-                let files = self.machine.here.as_mut().expect(PRESENT).checkpoint_files();
-                let checkpoint = files.expect("it has offered them before").freeze();
-                SnapshotWork::Checkpoint { meta, sidecar, checkpoint }
-            }
-            SnapshotJob::Sync { meta } => {
-                add(&self.counters.snapshots_begun, 1);
-                let job = self.machine.here.as_mut().expect(PRESENT).sync_job();
-                let job = job.expect("a state machine offers this job always or never");
-                SnapshotWork::Sync { meta, job }
-            }
-            SnapshotJob::Load { meta } => {
-                SnapshotWork::Load { meta, machine: self.machine.here.take().expect(PRESENT) }
-            }
-            job => SnapshotWork::Files(job),
-        }
-    }
-
-    fn freeze_snapshot(&mut self) -> Box<dyn Snapshot> {
-        add(&self.counters.snapshots_begun, 1);
-        self.machine.freeze(Freeze::Snapshot).expect("every state machine has snapshots")
+    fn submit_snapshot_job(&mut self, job: SnapshotJob) {
+        add(&self.counters.snapshots_begun, job.saves_state().into());
+        let task = Box::new(job.begin(&mut self.machine));
+        let machine = task.loads().map(|_| self.machine.lend());
+        self.snapshots.submit(SnapshotWork::Task { task, machine });
     }
 
     /// Applies commands now, or on another thread if they could take long.
-    fn apply(&mut self, job: ApplyJob) {
+    fn apply(&mut self, job: Box<ApplyJob>) {
         add(&self.counters.applied, job.commands.len() as u64);
-        let machine = self.machine.here.as_mut().expect(PRESENT);
         let began = self.clock.now();
-        if let Some(applied) = self.node.try_apply(machine, &job) {
-            let now = self.clock.now();
-            self.turn_times.applying += Duration::from_micros(now.since(began));
-            return self.handle_event(now, applied);
-        }
+        let job = match job.try_run(self.machine.machine()) {
+            Ok(outcome) => {
+                let now = self.clock.now();
+                self.turn_times.applying += Duration::from_micros(now.since(began));
+                return self.handle_event(now, Event::Applied(outcome));
+            }
+            Err(declined) => declined,
+        };
+
         add(&self.counters.long_batches, 1);
-        let work = self.node.detach(job);
         if self.machine.apply_thread.is_none() {
             let name = format!("apply-{}", self.node.status().node_id);
             let started = ApplyThread::start(name, self.inbox.clone());
             let warn = |error| log::warn!("cannot start a thread for long batches: {error}");
             self.machine.apply_thread = started.map_err(warn).ok();
         }
-        if let Some(thread) = &self.machine.apply_thread {
-            thread.submit(self.machine.here.take().expect(PRESENT), work);
-        } else {
-            let applied = work(machine);
-            self.handle_event(self.clock.now(), applied);
+        if let Err(work) = self.machine.submit(self.node.detach(job)) {
+            let outcome = work(self.machine.machine());
+            self.handle_event(self.clock.now(), Event::Applied(outcome));
         }
     }
 

@@ -1,24 +1,22 @@
 //! The consensus thread's event loop, with a scripted node.
 
 use super::*;
-use crate::consensus::apply_thread::ApplyWork;
 use crate::consensus::views::views;
 use crate::error::NodeFailure;
 use crate::handle::{Handle, Shared};
 use crate::links::LocalNetwork;
 use crate::storage::log_thread::{LogThread, LogWork};
-use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome};
+use crate::storage::open_snapshots;
+use crate::storage::release::LockRelease;
 use bytes::Bytes;
+use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Record, Room, SnapshotMeta};
-use driftless_node::machine::{
-    AppliedPosition, Batch, Durable, RestoreError, Snapshot, StateMachine,
-};
+use driftless_node::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless_node::raft::{
     GroupId, HardState, Index, Membership, NodeId, Position, Role, Term, Ticket,
 };
 use driftless_node::{Answer, ClientRequest, RequestError, RequestToken};
 use driftless_node::{ApplyJob, LogDone, Members, Status, VersionStatus};
-use driftless_node::{ComparisonDone, ComparisonJob};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A single-member cluster without Raft: a proposal is logged, then applied, then answered.
@@ -42,11 +40,7 @@ impl DrivenNode for ScriptedNode {
                     b"stop" => actions.push(Action::Stop(StopReason::LogFailed("scripted".into()))),
                     b"panic" => panic!("scripted"),
                     b"load" => {
-                        let meta = SnapshotMeta {
-                            last: Position::ZERO,
-                            membership: Membership::default(),
-                        };
-                        actions.push(Action::Snapshot(SnapshotJob::Load { meta }));
+                        actions.push(Action::Snapshot(SnapshotJob::Load { meta: snapshot() }));
                         self.ready.push_back((token, command));
                     }
                     b"wake" => {
@@ -64,14 +58,14 @@ impl DrivenNode for ScriptedNode {
                 assert_eq!(ticket.0, self.next);
                 self.ready.append(&mut self.logging);
             }
-            Event::Applied { replies } => {
-                for (token, reply) in self.applying.drain(..).zip(replies) {
+            Event::Applied(outcome) => {
+                for (token, reply) in self.applying.drain(..).zip(outcome.replies.bytes) {
                     let position = Position::new(1, 1);
                     let answer = Answer::Applied { position, reply };
                     actions.push(Action::Answer { token, answer });
                 }
             }
-            Event::Snapshot(SnapshotDone::Loaded { result }) => {
+            Event::Snapshot(SnapshotDone::Loaded { result, .. }) => {
                 assert!(result.is_ok());
             }
             Event::Wake => {
@@ -85,7 +79,7 @@ impl DrivenNode for ScriptedNode {
         {
             let commands = self.ready.iter().map(|(_, command)| command.clone()).collect();
             self.applying.extend(self.ready.drain(..).map(|(token, _)| token));
-            actions.push(Action::Apply(ApplyJob { through: Position::ZERO, commands }));
+            actions.push(Action::Apply(Box::new(ApplyJob::new(commands))));
         }
     }
 
@@ -132,19 +126,10 @@ impl DrivenNode for ScriptedNode {
     fn reads_by_lease(&self) -> u64 {
         0
     }
+}
 
-    fn detach<M: StateMachine>(&self, _: ApplyJob) -> ApplyWork<M> {
-        unreachable!("no batch is declined")
-    }
-
-    fn try_apply<M: StateMachine>(&self, machine: &mut M, job: &ApplyJob) -> Option<Event> {
-        let batch = Batch {
-            through: AppliedPosition::default(),
-            commands: &job.commands,
-            sidecar: &|_| Bytes::new(),
-        };
-        Some(Event::Applied { replies: machine.apply(&batch) })
-    }
+fn snapshot() -> SnapshotMeta {
+    SnapshotMeta { last: Position::new(1, 1), membership: Membership::of([NodeId(1)]) }
 }
 
 fn status() -> Status {
@@ -217,21 +202,6 @@ impl LogWork for SlowLog {
     }
 }
 
-struct Files;
-
-impl SnapshotFiles<Echo> for Files {
-    fn run(&mut self, work: SnapshotWork<Echo>) -> SnapshotOutcome<Echo> {
-        let SnapshotWork::Load { mut machine, .. } = work else { panic!("unexpected") };
-        machine.restore(&mut std::io::empty()).unwrap();
-        let done = Some(SnapshotDone::Loaded { result: Ok(Some(Bytes::new())) });
-        SnapshotOutcome { done, machine: Some(machine) }
-    }
-
-    fn compare(&mut self, _: &mut ComparisonJob) -> Option<ComparisonDone> {
-        panic!("unexpected")
-    }
-}
-
 struct TestNode {
     handle: Handle<Echo>,
     disk: std::sync::mpsc::Sender<()>,
@@ -245,14 +215,17 @@ fn start(client_bytes_max: usize) -> TestNode {
     let clock = Clock::start();
     let (disk, slow) = std::sync::mpsc::channel();
     let log = LogThread::start("log".into(), SlowLog(slow), inbox.clone(), counters.clone());
-    let snapshots = SnapshotThread::start("snapshots".into(), Files, inbox.clone());
+    let mut files = open_snapshots(MemoryDisk::new()).unwrap();
+    files.save_snapshot(&snapshot(), b"", 1, &mut std::io::Cursor::new(Vec::new())).unwrap();
+    let snapshots =
+        SnapshotThread::start("snapshots".into(), LockRelease::new().hold(files), inbox.clone());
     let (ended_out, ended_in) = tokio::sync::watch::channel(None);
     let scripted = ScriptedNode::default();
     let woken = scripted.woken.clone();
     let (publishers, views) = views(&scripted);
     let node = Consensus::new(
         scripted,
-        Echo::default(),
+        Box::new(Echo::default()),
         inbox.clone(),
         log.unwrap(),
         snapshots.unwrap(),

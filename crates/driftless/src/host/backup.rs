@@ -217,7 +217,8 @@ fn open_export(
     if let Some(kind) = kinds.of(group).filter(|kind| kind.is_typed) {
         let (Export { agreed, mut state, .. }, _) = export_file::read(path)?;
         let mut machine = (kind.new_machine)(group, member);
-        let supported = Versions { protocol: Version::NEWEST, machine: machine.newest_version() };
+        let supported =
+            Versions { protocol: Version::NEWEST, machine: machine.profile().newest_version };
         if !supported.covers(agreed) {
             return Err(ExportFileError::OlderProgram { supported, agreed });
         }

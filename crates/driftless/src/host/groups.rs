@@ -2,7 +2,8 @@
 
 use super::member_handle::{HandleParts, MemberHandle};
 use crate::typed::options::ClientPort;
-use driftless_host::{Machine, MachineRange, erased};
+use driftless_host::MachineRange;
+use driftless_node::Machine;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId};
 use driftless_typed::{App, EventBudget, Typed, share_events};
@@ -58,7 +59,7 @@ impl Groups {
         let events = self.events.clone();
         let new_machine = move |group, _member| {
             let machine = machine(group);
-            share_events(&machine.reader(), events.clone());
+            share_events(&StateMachine::reader(&machine), events.clone());
             machine
         };
         self.with_kind(ids, A::VERSION, new_machine, MemberHandle::typed::<A>)
@@ -107,10 +108,10 @@ impl Groups {
         };
         self.kinds.0.push(GroupKind {
             range: MachineRange { groups: start..end, version },
-            new_machine: Box::new(move |group, member| erased(new_machine(group, member))),
+            new_machine: Box::new(move |group, member| Box::new(new_machine(group, member))),
             new_handle,
-            is_typed: !M::takes_any_bytes(),
-            needs_directory: M::needs_directory(),
+            is_typed: !M::abilities().takes_any_bytes,
+            needs_directory: M::abilities().needs_directory,
         });
         self
     }

@@ -102,7 +102,7 @@ impl<M: StateMachine> Respondent<M> {
             is_current: barrier.is_ok(),
             removed: members.removed.iter().map(|id| id.0).collect(),
             problem: handle.readiness_after(barrier).err().map(|why| why.to_string()),
-            warning: M::warning(handle.reader()),
+            warning: (M::abilities().warning)(handle.reader()),
             state_problems: state_problems.map(|(id, problem)| (id.0, problem as u8)).collect(),
             bootstrap: handle.shared.views.lineage.borrow().bootstrap.0,
             last_entry: status.last.index.0,

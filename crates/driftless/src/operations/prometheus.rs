@@ -24,7 +24,7 @@ impl<M: StateMachine> Handle<M> {
         write_verdict(&mut text, verdict(&self.watch_comparison().borrow(), status.node_id));
         write_counters(&mut text, &metrics);
         write_durations(&mut text, &metrics);
-        for (name, help, value) in M::metrics(self.reader()) {
+        for (name, help, value) in (M::abilities().metrics)(self.reader()) {
             text.head(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help);
             text.sample(name, "", value);
         }

@@ -10,7 +10,8 @@ use crate::operations::choice::despite_difference;
 use crate::storage::export_file::{self, Export};
 use crate::storage::whole_file::kept_notice;
 use driftless_node::RequestError;
-use driftless_node::machine::{ExportedState, StateMachine};
+use driftless_node::machine::StateMachine;
+use driftless_node::machine::internal::ExportedState;
 use driftless_node::raft::{Index, Position};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -100,7 +101,9 @@ impl<M: StateMachine> Handle<M> {
     pub(crate) async fn open_new_snapshot(&self) -> Result<io::Result<Export>, SnapshotError> {
         let least = self.snapshot().await?;
         let reader = self.reader().clone();
-        if let Some(exported) = on_thread(move || M::export(&reader)).await.transpose() {
+        if let Some(exported) =
+            on_thread(move || (M::abilities().export)(&reader)).await.transpose()
+        {
             return Ok(exported.map(|ExportedState { position, content }| Export {
                 last: least.max(Position::new(position.term, position.index)),
                 agreed: self.versions().agreed,

@@ -18,19 +18,13 @@ use crate::error::StartError;
 use crate::metrics::Counters;
 use crate::operations::join;
 use crate::storage::disk::RealDisk;
-use crate::storage::export_file::Export;
 use crate::storage::log_thread::LogWork;
 use crate::storage::metered::Metered;
-use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWork};
-use driftless_node::bootstrap_in;
 use driftless_node::log::{Disk, SnapshotStore};
 use driftless_node::log::{Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, Recovered};
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Membership, NodeId};
-use driftless_node::{
-    ComparisonDone, ComparisonJob, LogDone, LogJob, SnapshotDone, SnapshotJob, SnapshotPort,
-    run_log_jobs, versions_in,
-};
+use driftless_node::{LogDone, LogJob, SnapshotPort, run_log_jobs};
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::path::Path;
@@ -50,7 +44,7 @@ pub(crate) struct Storage {
     pub(crate) identity: Identity,
     pub(crate) recovered: Recovered,
     pub(crate) known_peers: BTreeMap<NodeId, KnownPeer>,
-    pub(crate) snapshots: Snapshots<CountedDisk>,
+    pub(crate) snapshots: SnapshotPort<CountedDisk>,
 }
 
 /// How a member with a new directory starts.
@@ -95,7 +89,7 @@ pub(crate) fn open(
         "the data directory belongs to a host of many groups: start it with `start_host`, or choose \
          another directory",
     ))?;
-    let snapshots = Snapshots::open(snapshots).map_err(|error| refused(error.into()))?;
+    let snapshots = open_snapshots(snapshots).map_err(|error| refused(error.into()))?;
     Ok(Storage { disk: real_disk, log, identity, recovered, known_peers, snapshots })
 }
 
@@ -212,101 +206,7 @@ impl LogWork for RealLog {
     }
 }
 
-/// The snapshots on their thread.
-pub(crate) struct Snapshots<D: Disk + Clone> {
-    port: SnapshotPort<D>,
-}
-
-impl<D: Disk + Clone> Snapshots<D> {
-    /// Opens the snapshots on `disk`.
-    pub(crate) fn open(disk: D) -> io::Result<Self> {
-        Ok(Self { port: SnapshotPort::new(SnapshotStore::open(disk)?, GROUP) })
-    }
-
-    /// See [`SnapshotPort::convert_for`].
-    pub(crate) fn convert_for(&mut self, machine: &mut impl StateMachine) {
-        self.port.convert_for(machine);
-    }
-}
-
-impl<D, M> SnapshotFiles<M> for Snapshots<D>
-where
-    D: Disk<File: Send + 'static> + Clone + Send + 'static,
-    M: StateMachine,
-{
-    fn run(&mut self, work: SnapshotWork<M>) -> SnapshotOutcome<M> {
-        let port = &mut self.port;
-        let (done, machine) = match work {
-            SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
-                (Some(port.save(&meta, &sidecar, maker, frozen.as_mut())), None)
-            }
-            SnapshotWork::Copy { meta, sidecar, maker, mut frozen } => {
-                (Some(port.save_copy(&meta, &sidecar, maker, frozen.as_mut())), None)
-            }
-            SnapshotWork::Stream { meta, sidecar, maker, frozen } => {
-                (Some(port.stream_copy(meta, &sidecar, maker, frozen)), None)
-            }
-            SnapshotWork::Checkpoint { meta, sidecar, checkpoint } => {
-                (Some(port.save_checkpoint(&meta, &sidecar, checkpoint)), None)
-            }
-            SnapshotWork::Sync { meta, job } => (Some(port.sync(meta, job)), None),
-            SnapshotWork::Load { meta, mut machine } => {
-                (Some(port.load(&meta, &mut machine)), Some(machine))
-            }
-            SnapshotWork::Files(job) => (files(port, job), None),
-            SnapshotWork::Open(reply) => {
-                let _ = reply.send(open_newest(port));
-                (None, None)
-            }
-            SnapshotWork::Compare(_) => unreachable!("the thread does this job in parts"),
-        };
-        SnapshotOutcome { done, machine }
-    }
-
-    fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone> {
-        self.port.compare(job)
-    }
-}
-
-pub(crate) fn open_newest<D: Disk<File: Send + 'static> + Clone>(
-    port: &SnapshotPort<D>,
-) -> io::Result<Export> {
-    let (sidecar, reader) = port.open_newest().map_err(io::Error::other)?;
-    let agreed = versions_in(&sidecar).ok_or_else(|| io::Error::other("the sidecar is invalid"))?;
-    let bootstrap = bootstrap_in(&sidecar);
-    Ok(Export { last: reader.meta().last, agreed, bootstrap, state: Box::new(reader) })
-}
-
-fn files<D: Disk + Clone>(port: &mut SnapshotPort<D>, job: SnapshotJob) -> Option<SnapshotDone> {
-    match job {
-        SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
-            Some(port.read_chunk(to, snapshot, offset, bytes_max))
-        }
-        SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
-            Some(port.write_chunk(meta, maker, offset, &bytes, done))
-        }
-        SnapshotJob::RemoveOlder { keep } => {
-            if let Err(error) = port.remove_older(keep) {
-                log::warn!("snapshots before {keep} could not be removed: {error}");
-            }
-            None
-        }
-        SnapshotJob::RemoveCopy => {
-            if let Err(error) = port.remove_copy() {
-                log::warn!("the copy of the state could not be removed: {error}");
-            }
-            None
-        }
-        SnapshotJob::EndTransfers => {
-            port.end_transfers();
-            None
-        }
-        SnapshotJob::Save { .. }
-        | SnapshotJob::Copy { .. }
-        | SnapshotJob::Checkpoint { .. }
-        | SnapshotJob::Sync { .. }
-        | SnapshotJob::Load { .. } => {
-            unreachable!("these jobs are submitted together with the state machine")
-        }
-    }
+/// Opens the snapshots of a single member on `disk`.
+pub(crate) fn open_snapshots<D: Disk + Clone>(disk: D) -> io::Result<SnapshotPort<D>> {
+    Ok(SnapshotPort::new(SnapshotStore::open(disk)?, GROUP))
 }

@@ -2,8 +2,6 @@
 //! the lock, and continue for a while if the consensus thread panics.
 
 use crate::storage::log_thread::LogWork;
-use crate::storage::snapshot_thread::{SnapshotFiles, SnapshotOutcome, SnapshotWork};
-use driftless_node::{ComparisonDone, ComparisonJob};
 use driftless_node::{LogDone, LogJob};
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -52,12 +50,8 @@ impl<T: LogWork> LogWork for LockHolder<T> {
     }
 }
 
-impl<M, T: SnapshotFiles<M>> SnapshotFiles<M> for LockHolder<T> {
-    fn run(&mut self, work: SnapshotWork<M>) -> SnapshotOutcome<M> {
-        self.inner.run(work)
-    }
-
-    fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone> {
-        self.inner.compare(job)
+impl<T> LockHolder<T> {
+    pub(crate) fn get_mut(&mut self) -> &mut T {
+        &mut self.inner
     }
 }

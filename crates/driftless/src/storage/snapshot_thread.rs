@@ -7,11 +7,13 @@
 //! The digest for a comparison is computed in steps between the other jobs.
 
 use crate::inbox::{Inbox, Message, PanicGuard};
-use crate::storage::export_file::OpenReply;
-use bytes::Bytes;
-use driftless_node::log::SnapshotMeta;
-use driftless_node::machine::{Checkpoint, Forkable, Snapshot, SyncJob};
-use driftless_node::{ComparisonDone, ComparisonJob, Event, SnapshotDone, SnapshotJob};
+use crate::storage::export_file::{Export, OpenReply};
+use crate::storage::release::LockHolder;
+use driftless_node::log::Disk;
+use driftless_node::machine::Snapshot;
+use driftless_node::{
+    ComparisonJob, Event, Machine, SnapshotPort, SnapshotTask, bootstrap_in, versions_in,
+};
 use parking_lot::Mutex;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,57 +21,29 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
-/// A job, with the part of the state machine that it needs.
-pub(crate) enum SnapshotWork<M> {
-    /// Write this frozen state.
-    Save { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
-    /// Write this frozen state as a copy.
-    Copy { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
-    /// Keep this frozen state as a copy.
-    Stream { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Forkable> },
-    /// Write this checkpoint file.
-    Checkpoint { meta: SnapshotMeta, sidecar: Bytes, checkpoint: Checkpoint },
-    /// Make the state machine durable up to this checkpoint.
-    Sync { meta: SnapshotMeta, job: SyncJob },
-    /// Load a snapshot into the state machine.
-    Load { meta: SnapshotMeta, machine: M },
+/// A job for the thread.
+pub(crate) enum SnapshotWork {
+    /// A job of the node. A load takes the state machine along.
+    Task { task: Box<SnapshotTask>, machine: Option<Box<dyn Machine>> },
     /// Work for a comparison of the members' states.
     Compare(ComparisonJob),
     /// Open the newest snapshot, for an export.
     Open(OpenReply),
-    /// Any other job.
-    Files(SnapshotJob),
-}
-
-/// The result of a job.
-pub(crate) struct SnapshotOutcome<M> {
-    /// The result for the node, if any.
-    pub(crate) done: Option<SnapshotDone>,
-    /// The state machine, after it has loaded a snapshot or failed to.
-    pub(crate) machine: Option<M>,
-}
-
-/// Executes the jobs. Implemented with the node's `SnapshotPort`.
-pub(crate) trait SnapshotFiles<M>: Send + 'static {
-    /// Executes one job.
-    fn run(&mut self, work: SnapshotWork<M>) -> SnapshotOutcome<M>;
-    /// Does a part of a job for a comparison. Returns the result after the last part.
-    fn compare(&mut self, job: &mut ComparisonJob) -> Option<ComparisonDone>;
 }
 
 /// The consensus thread's side of the thread. Dropping it ends the thread.
-pub(crate) struct SnapshotThread<M> {
-    work: mpsc::Sender<SnapshotWork<M>>,
+pub(crate) struct SnapshotThread {
+    work: mpsc::Sender<SnapshotWork>,
     cancel: CancelOnDrop,
-    returned: Arc<Mutex<Option<M>>>,
+    returned: Arc<Mutex<Option<Box<dyn Machine>>>>,
     ended: oneshot::Receiver<()>,
 }
 
-impl<M: Send + 'static> SnapshotThread<M> {
+impl SnapshotThread {
     /// Starts the thread.
-    pub(crate) fn start(
+    pub(crate) fn start<D: Disk<File: Send + 'static> + Clone + Send + 'static>(
         name: String,
-        mut files: impl SnapshotFiles<M>,
+        mut files: LockHolder<SnapshotPort<D>>,
         inbox: Arc<Inbox>,
     ) -> io::Result<Self> {
         let (work, waiting) = mpsc::channel();
@@ -79,44 +53,22 @@ impl<M: Send + 'static> SnapshotThread<M> {
         std::thread::Builder::new().name(name).spawn(move || {
             let _end: oneshot::Sender<()> = end;
             let _guard = PanicGuard::new(inbox.clone(), Message::Panicked("the snapshots' thread"));
-            let (mut comparing, mut turn_ends) = (None, Instant::now());
-            while let Some(work) =
-                next_work(&waiting, &mut comparing, turn_ends, &mut files, &inbox)
-            {
-                let began = Instant::now();
-                if let SnapshotWork::Compare(job) = work {
-                    comparing = Some(Comparing { job, busy: Duration::ZERO, pause_ends: began });
-                    continue;
-                }
-                comparing.take_if(|_| matches!(work, SnapshotWork::Load { .. }));
-                let SnapshotOutcome { done, machine } = files.run(work);
-                if machine.is_some() {
-                    // Before the event, after which the consensus thread takes it.
-                    *back.lock() = machine;
-                }
-                inbox.push_events(done.into_iter().map(Event::Snapshot));
-                turn_ends = Instant::now() + began.elapsed().min(TURN_MAX);
-            }
+            serve(files.get_mut(), &waiting, &back, &inbox);
         })?;
         Ok(Self { work, cancel: CancelOnDrop::default(), returned, ended })
     }
 
     /// Submits a job.
-    pub(crate) fn submit(&self, mut work: SnapshotWork<M>) {
-        if let SnapshotWork::Save { frozen, .. }
-        | SnapshotWork::Copy { frozen, .. }
-        | SnapshotWork::Checkpoint { checkpoint: Checkpoint { content: frozen, .. }, .. } =
-            &mut work
-        {
-            let unthrottled = std::mem::replace(frozen, Box::new(io::Cursor::new(Vec::new())));
-            *frozen = Box::new(ThrottledSnapshot::new(unthrottled, self.cancel.0.clone()));
+    pub(crate) fn submit(&self, mut work: SnapshotWork) {
+        if let SnapshotWork::Task { task, .. } = &mut work {
+            task.pace(|content| Box::new(ThrottledSnapshot::new(content, self.cancel.0.clone())));
         }
         // Fails only if the thread panicked, which the consensus thread learns from the inbox.
         let _ = self.work.send(work);
     }
 
-    /// The state machine, after a [`SnapshotDone::Loaded`].
-    pub(crate) fn take_machine(&self) -> Option<M> {
+    /// The state machine, after the result of a load.
+    pub(crate) fn take_machine(&self) -> Option<Box<dyn Machine>> {
         self.returned.lock().take()
     }
 
@@ -128,6 +80,51 @@ impl<M: Send + 'static> SnapshotThread<M> {
         let _ = ended.await;
         drop(returned);
     }
+}
+
+/// Executes the jobs until the node stops.
+fn serve<D: Disk<File: Send + 'static> + Clone>(
+    port: &mut SnapshotPort<D>,
+    waiting: &mpsc::Receiver<SnapshotWork>,
+    returned: &Mutex<Option<Box<dyn Machine>>>,
+    inbox: &Inbox,
+) {
+    let mut comparing = None;
+    let mut turn_ends = Instant::now();
+    while let Some(work) = next_work(waiting, &mut comparing, turn_ends, port, inbox) {
+        let began = Instant::now();
+        match work {
+            SnapshotWork::Compare(job) => {
+                comparing = Some(Comparing { job, busy: Duration::ZERO, pause_ends: began });
+                continue;
+            }
+            SnapshotWork::Open(reply) => drop(reply.send(open_newest(port))),
+            SnapshotWork::Task { task, mut machine } => {
+                if task.loads().is_some() {
+                    comparing = None;
+                }
+                let done = port.run(*task, machine.as_deref_mut()).unwrap_or_else(|error| {
+                    log::warn!("an unused snapshot could not be removed: {error}");
+                    None
+                });
+                if machine.is_some() {
+                    // Before the event, after which the consensus thread takes it.
+                    *returned.lock() = machine;
+                }
+                inbox.push_events(done.into_iter().map(Event::Snapshot));
+            }
+        }
+        turn_ends = Instant::now() + began.elapsed().min(TURN_MAX);
+    }
+}
+
+pub(crate) fn open_newest<D: Disk<File: Send + 'static> + Clone>(
+    port: &SnapshotPort<D>,
+) -> io::Result<Export> {
+    let (sidecar, reader) = port.open_newest().map_err(io::Error::other)?;
+    let agreed = versions_in(&sidecar).ok_or_else(|| io::Error::other("the sidecar is invalid"))?;
+    let bootstrap = bootstrap_in(&sidecar);
+    Ok(Export { last: reader.meta().last, agreed, bootstrap, state: Box::new(reader) })
 }
 
 /// A comparison gets a turn as long as the previous job, up to this time. A single step between checkpoints that follow
@@ -145,17 +142,17 @@ struct Comparing {
 
 /// Waits for the next job; `None` when the node stops. Meanwhile, and at least until `turn_ends`, works on `comparing`
 /// with pauses as long as the work.
-fn next_work<M>(
-    waiting: &mpsc::Receiver<SnapshotWork<M>>,
+fn next_work(
+    waiting: &mpsc::Receiver<SnapshotWork>,
     comparing: &mut Option<Comparing>,
     turn_ends: Instant,
-    files: &mut impl SnapshotFiles<M>,
+    port: &SnapshotPort<impl Disk + Clone>,
     inbox: &Inbox,
-) -> Option<SnapshotWork<M>> {
+) -> Option<SnapshotWork> {
     while let Some(Comparing { job, busy, pause_ends }) = comparing {
         let began = Instant::now();
         if began >= *pause_ends {
-            let done = files.compare(job);
+            let done = port.compare(job);
             let took = began.elapsed();
             (*busy, *pause_ends) = (*busy + took, Instant::now() + took.min(PAUSE_MAX));
             if let Some(done) = done {

@@ -14,7 +14,6 @@ use tokio::time::timeout_at;
 #[derive(Default)]
 struct Scripted {
     newest: u32,
-    in_use: u32,
     outcomes: Option<Arc<Mutex<mpsc::Receiver<io::Result<()>>>>>,
 }
 
@@ -29,12 +28,8 @@ impl StateMachine for Scripted {
         self.newest
     }
 
-    fn use_version(&mut self, version: u32) {
-        self.in_use = version;
-    }
-
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        vec![self.in_use.to_string().into(); batch.commands.len()]
+        vec![batch.context.version.to_string().into(); batch.commands.len()]
     }
 
     fn reader(&self) {}

@@ -10,7 +10,6 @@ use std::sync::{Arc, Mutex};
 #[derive(Default)]
 struct Journal {
     newest: u32,
-    in_use: u32,
     lines: Arc<Mutex<Vec<String>>>,
 }
 
@@ -31,14 +30,14 @@ impl StateMachine for Journal {
         self.newest
     }
 
-    fn use_version(&mut self, version: u32) {
-        self.in_use = version;
-    }
-
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
         let mut lines = self.lines.lock().unwrap();
         let mut apply = |command: &Bytes| {
-            lines.push(format!("{} in version {}", String::from_utf8_lossy(command), self.in_use));
+            lines.push(format!(
+                "{} in version {}",
+                String::from_utf8_lossy(command),
+                batch.context.version
+            ));
             Bytes::new()
         };
         batch.commands.iter().map(&mut apply).collect()

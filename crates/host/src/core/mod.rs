@@ -25,7 +25,6 @@ use crate::calls::CallId;
 use crate::connections::Direction;
 use crate::files::Files;
 use crate::log::{Stored, StoredMember};
-use crate::machine::erased;
 use crate::member::Member;
 use crate::metadata::{METADATA_GROUP, Metadata, Slot};
 use crate::placement::Placements;
@@ -126,8 +125,7 @@ impl HostCore {
         }
 
         let shared = Shared::new(settings, moment);
-        let mut machine = erased(shared.metadata.clone());
-        machine.introduce(&mut node);
+        let machine = Box::new(shared.metadata.clone());
         let member = Member::new(METADATA_GROUP, Slot::METADATA, node, machine, &files);
         let waking_timeout_us = WAKING_TIMEOUTS * shared.election_timeout_us();
         let schedule = Schedule::new(shared.settings.waking_max, waking_timeout_us);

@@ -132,14 +132,15 @@ impl Member {
     }
 
     /// Applies committed entries in a job, because a slow state machine would delay the heartbeats of all groups.
-    fn apply(&mut self, entries: ApplyJob, shared: &mut Shared) {
-        let apply = self.jobs.take_machine().apply(&self.node, entries);
+    fn apply(&mut self, job: Box<ApplyJob>, shared: &mut Shared) {
+        let mut machine = self.jobs.take_machine();
         if self.is_metadata_group() {
             // Its commands are quick, and must not wait for those of applications.
-            self.on_applied(apply(), shared);
+            let outcome = job.run(machine.as_mut());
+            self.on_applied(machine, outcome, shared);
         } else {
             self.is_applying = true;
-            shared.actions.push(HostAction::Run(Job::apply(self.slot, apply)));
+            shared.actions.push(HostAction::Run(Job::apply(self.slot, machine, job)));
         }
     }
 

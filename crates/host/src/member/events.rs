@@ -5,9 +5,7 @@ use super::jobs::Compared;
 use crate::catch_up::Source;
 use crate::job::{FilesOutcome, MemberOutcome};
 use crate::log::LogTask;
-use crate::machine::{Applied, Machine};
 use crate::metadata::host_of;
-use crate::panics::catch_panic;
 use crate::port::{HostAction, MemberEvent};
 use crate::shared::Shared;
 use bytes::Bytes;
@@ -15,6 +13,7 @@ use driftless_node::raft::{Change, ChangeRefusal, Index, NodeId};
 use driftless_node::{
     Action, Answer, ClientRequest, Event, LinkId, LogDone, RequestError, SnapshotDone, StopReason,
 };
+use driftless_node::{BatchOutcome, Machine};
 
 impl Member {
     /// Handles an input from the application.
@@ -147,7 +146,9 @@ impl Member {
         shared: &mut Shared,
     ) {
         match outcome {
-            MemberOutcome::Applied(applied) => self.on_applied(applied, shared),
+            MemberOutcome::Applied { machine, outcome } => {
+                self.on_applied(machine, outcome, shared);
+            }
             MemberOutcome::Files { snapshots, outcome } => {
                 self.on_files_outcome(outcome, busy_us, shared);
                 self.jobs.return_snapshots(snapshots, shared);
@@ -162,26 +163,29 @@ impl Member {
         self.advance(shared);
     }
 
-    pub(super) fn on_applied(&mut self, Applied { machine, event }: Applied, shared: &mut Shared) {
-        if let Event::Applied { replies } = &event
-            && !replies.is_empty()
-        {
+    pub(super) fn on_applied(
+        &mut self,
+        machine: Box<dyn Machine>,
+        outcome: BatchOutcome,
+        shared: &mut Shared,
+    ) {
+        if !outcome.replies.bytes.is_empty() {
             self.node.commands_applied(shared.moment());
             self.batches_since_idle = self.batches_since_idle.saturating_add(1);
         }
         self.is_applying = false;
-        self.return_machine(machine);
-        self.events.push_back(event);
+        self.jobs.return_machine(machine);
+        self.events.push_back(Event::Applied(outcome));
     }
 
     fn on_files_outcome(&mut self, outcome: FilesOutcome, busy_us: u64, shared: &mut Shared) {
         match outcome {
             FilesOutcome::Nothing => {}
-            FilesOutcome::Exported { call, done } => {
-                if let SnapshotDone::Chunk { result: Err(why), .. } = &done {
-                    self.node.replace_snapshot(why.clone(), &mut self.actions);
+            FilesOutcome::Exported { call, chunk } => {
+                if let Err(why) = &chunk {
+                    self.node.replace_snapshot(why.to_string(), &mut self.actions);
                 }
-                self.exports.on_chunk_read(call, done, shared);
+                self.exports.on_chunk_read(call, chunk, shared);
             }
             FilesOutcome::Imported(meta) => {
                 self.node.begin_with_snapshot(shared.moment(), meta, &mut self.actions);
@@ -193,7 +197,7 @@ impl Member {
                 self.events.push_back(Event::Snapshot(done));
             }
             FilesOutcome::Loaded { machine, done, .. } => {
-                self.return_machine(machine);
+                self.jobs.return_machine(machine);
                 self.events.push_back(Event::Snapshot(done));
             }
             FilesOutcome::Compared { job, done } => {
@@ -203,14 +207,6 @@ impl Member {
                 }
             }
         }
-    }
-
-    /// The node can look at the state machine only between two jobs.
-    fn return_machine(&mut self, machine: Box<dyn Machine>) {
-        if let Err(why) = catch_panic(|| machine.observe(&mut self.node, &mut self.actions)) {
-            self.fail(why);
-        }
-        self.jobs.return_machine(machine);
     }
 
     /// Stops the node, because its state machine has panicked.

@@ -9,7 +9,8 @@ use crate::port::Import;
 use crate::shared::{OWN_TOKENS, Shared};
 use driftless_node::raft::{Index, Membership, NodeId, Position};
 use driftless_node::{
-    Answer, ClientRequest, Event, RequestError, RequestToken, SnapshotDone, restored_state,
+    Answer, ClientRequest, Event, RequestError, RequestToken, SnapshotChunk, SnapshotFailure,
+    restored_state,
 };
 use std::collections::BTreeMap;
 
@@ -42,14 +43,18 @@ impl Exports {
         }
     }
 
-    pub(super) fn on_chunk_read(&mut self, call: CallId, done: SnapshotDone, shared: &mut Shared) {
-        if self.waiting.remove(&call).is_some()
-            && let SnapshotDone::Chunk { result, .. } = done
-        {
-            match result {
-                Ok(chunk) => shared.responses.push((call, HostResponse::Chunk(Box::new(chunk)))),
-                Err(why) => shared.refuse(call, format!("cannot read its snapshot: {why}")),
-            }
+    pub(super) fn on_chunk_read(
+        &mut self,
+        call: CallId,
+        chunk: Result<SnapshotChunk, SnapshotFailure>,
+        shared: &mut Shared,
+    ) {
+        if self.waiting.remove(&call).is_none() {
+            return;
+        }
+        match chunk {
+            Ok(chunk) => shared.responses.push((call, HostResponse::Chunk(Box::new(chunk)))),
+            Err(why) => shared.refuse(call, format!("cannot read its snapshot: {why}")),
         }
     }
 }
@@ -112,7 +117,7 @@ impl Member {
         let bytes_max = shared.settings.options.snapshot_chunk_bytes;
         self.jobs.use_snapshots(shared, move |snapshots| FilesOutcome::Exported {
             call,
-            done: snapshots.read_chunk(BACKUP, snapshot, offset, bytes_max),
+            chunk: snapshots.read_chunk(BACKUP, snapshot, offset, bytes_max),
         });
     }
 
@@ -132,9 +137,10 @@ impl Member {
         let members = Membership::of(record.initial_members);
         let first = restored_state(last, agreed, self.group, members, &BTreeMap::new(), checksum);
         self.jobs.use_snapshots(shared, move |snapshots| {
-            let saved = snapshots.save(&first.meta, &first.sidecar, checksum, state.as_mut());
-            if let SnapshotDone::Saved { result: Err(why) } = saved {
-                report(Err(why));
+            let saved =
+                snapshots.save_snapshot(&first.meta, &first.sidecar, checksum, state.as_mut());
+            if let Err(why) = saved {
+                report(Err(why.to_string()));
                 return FilesOutcome::Nothing;
             }
             report(Ok(()));

@@ -3,11 +3,11 @@
 
 use crate::files::GroupDisk;
 use crate::job::{FilesOutcome, Job, MemberOutcome, Outcome};
-use crate::machine::Machine;
 use crate::metadata::Slot;
 use crate::port::HostAction;
 use crate::shared::Shared;
 use driftless_node::{ComparisonDone, ComparisonJob, SnapshotJob, SnapshotPort};
+use driftless_node::{Machine, MachineAccess};
 use std::collections::VecDeque;
 
 type Snapshots = SnapshotPort<GroupDisk>;
@@ -45,6 +45,12 @@ pub(super) struct Compared {
     pub(super) total_us: u64,
 }
 
+impl MachineAccess for Jobs {
+    fn machine(&mut self) -> &mut dyn Machine {
+        self.idle_machine().expect(MACHINE_IS_IDLE)
+    }
+}
+
 impl Jobs {
     pub(super) fn new(slot: Slot, machine: Box<dyn Machine>, snapshots: Snapshots) -> Self {
         Self {
@@ -58,8 +64,8 @@ impl Jobs {
     }
 
     /// The state machine, unless a job has it.
-    pub(super) fn idle_machine(&mut self) -> Option<&mut Box<dyn Machine>> {
-        self.machine.as_mut()
+    pub(super) fn idle_machine(&mut self) -> Option<&mut dyn Machine> {
+        self.machine.as_deref_mut()
     }
 
     pub(super) fn take_machine(&mut self) -> Box<dyn Machine> {
@@ -71,53 +77,30 @@ impl Jobs {
         self.machine = Some(machine);
     }
 
+    /// Queues a job of the node. One that saves the state freezes it now, before the next entries are applied.
     pub(super) fn add(&mut self, job: SnapshotJob, shared: &mut Shared) {
-        let work: Work = match job {
-            SnapshotJob::Save { meta, sidecar, maker } => {
-                // The state must be frozen now, before the next entries are applied.
-                let frozen = self.idle_machine().expect(MACHINE_IS_IDLE).snapshot();
-                let mut frozen = (shared.settings.throttle)(frozen);
-                Box::new(move |snapshots| {
-                    FilesOutcome::Done(snapshots.save(&meta, &sidecar, maker, frozen.as_mut()))
-                })
+        let mut task = job.begin(self);
+        task.pace(&*shared.settings.throttle);
+
+        let mut lent = None;
+        if let Some(last) = task.loads() {
+            // The snapshot replaces the state that is being compared.
+            self.comparison = Comparison::None;
+            lent = Some((self.take_machine(), last.index));
+        }
+
+        self.use_snapshots(shared, move |snapshots| {
+            let machine = lent.as_mut().map(|(machine, _)| machine.as_mut());
+            // A file that cannot be removed now is removed by the next such job.
+            let Ok(Some(done)) = snapshots.run(task, machine) else { return FilesOutcome::Nothing };
+            match lent {
+                Some((machine, last)) => FilesOutcome::Loaded { machine, last, done },
+                None => FilesOutcome::Done(done),
             }
-            SnapshotJob::Load { meta } => {
-                // The snapshot replaces the state that is being compared.
-                self.comparison = Comparison::None;
-                let mut machine = self.take_machine();
-                Box::new(move |snapshots| {
-                    let done = machine.load(snapshots, &meta);
-                    FilesOutcome::Loaded { machine, last: meta.last.index, done }
-                })
-            }
-            SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
-                Box::new(move |snapshots| {
-                    FilesOutcome::Done(snapshots.read_chunk(to, snapshot, offset, bytes_max))
-                })
-            }
-            SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
-                Box::new(move |snapshots| {
-                    FilesOutcome::Done(snapshots.write_chunk(meta, maker, offset, &bytes, done))
-                })
-            }
-            SnapshotJob::Copy { .. }
-            | SnapshotJob::Checkpoint { .. }
-            | SnapshotJob::Sync { .. }
-            | SnapshotJob::RemoveCopy
-            | SnapshotJob::EndTransfers => {
-                unreachable!("a host enables no checkpoints")
-            }
-            SnapshotJob::RemoveOlder { keep } => Box::new(move |snapshots| {
-                // Files that remain are removed with the next such job.
-                let _ = snapshots.remove_older(keep);
-                FilesOutcome::Nothing
-            }),
-        };
-        self.waiting.push_back(work);
-        self.run_next(shared);
+        });
     }
 
-    /// Runs work that the node has not requested.
+    /// Queues work on the snapshots.
     pub(super) fn use_snapshots(
         &mut self,
         shared: &mut Shared,

@@ -23,13 +23,13 @@ mod next_duty;
 mod turn;
 
 use crate::files::Files;
-use crate::machine::Machine;
 use crate::metadata::{METADATA_GROUP, Slot};
 use crate::report::{Integrity, LogFacts, MemberReport, MemberState, Running};
 use crate::schedule::Alarm;
 use crate::shared::Shared;
 use balance::Balancer;
 use channels::Channels;
+use driftless_node::Machine;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{Action, Event, LinkId, Memory, Node};
 use duties::Duties;
@@ -84,12 +84,12 @@ enum Phase {
 }
 
 impl Member {
-    /// [`Machine::introduce`] must have been called with `node`.
+    /// `machine` is open.
     pub(crate) fn new(
         group: GroupId,
         slot: Slot,
         mut node: Node,
-        machine: Box<dyn Machine>,
+        mut machine: Box<dyn Machine>,
         files: &Files,
     ) -> Self {
         if group != METADATA_GROUP {
@@ -98,7 +98,8 @@ impl Member {
         }
         // These actions wait for the first turn.
         let mut actions = Vec::new();
-        machine.observe(&mut node, &mut actions);
+        node.attach(machine.as_ref(), &mut actions);
+        node.enable_comparisons(machine.as_mut());
         Self {
             group,
             slot,

@@ -171,7 +171,8 @@ impl Member {
 
     fn start_due_comparison(&mut self, moment: Moment, shared: &mut Shared) {
         let Some(machine) = self.jobs.idle_machine() else { return };
-        let freeze = || machine.freeze_for_comparison(&mut self.node, moment, &mut self.actions);
+        let freeze =
+            || self.node.freeze_for_comparison(moment, |it| it.of(machine), &mut self.actions);
         match catch_panic(freeze) {
             Ok(Some(comparison)) => self.jobs.compare(comparison, shared),
             Ok(None) => {}

@@ -18,7 +18,7 @@ use crate::reply::{ApplyError, Reply, Response};
 use crate::response_space::ResponseSpace;
 use crate::store::StoreState;
 use bytes::Bytes;
-use driftless_machine::KEPT_REPLY_BYTES_MAX;
+use driftless_machine::internal::KEPT_REPLY_BYTES_MAX;
 
 /// A command, and the user who sent it.
 pub(crate) type Decoded = Result<(Command, Option<Caller>), DecodeError>;

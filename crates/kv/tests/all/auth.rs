@@ -1,7 +1,6 @@
 //! Users, roles and their permissions, with etcd's rules.
 
 use crate::support::{apply, put, range, snapshot, then};
-use bytes::Bytes;
 use driftless_kv::auth::{
     Access, AuthCommand, AuthError, Caller, PasswordHash, Permission, TokenKey,
 };
@@ -27,7 +26,7 @@ pub fn apply_as(
 ) -> Result<Response, ApplyError> {
     let commands = [command.encode_for(caller)];
     let through = AppliedPosition { term: 1, index: 1 };
-    let batch = Batch { through, commands: &commands, sidecar: &|_| Bytes::new() };
+    let batch = Batch { through, ..Batch::new(&commands) };
     Reply::decode(&store.apply(&batch)[0]).expect("our own reply").0
 }
 

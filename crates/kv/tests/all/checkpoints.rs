@@ -5,9 +5,8 @@ use crate::random::Random;
 use crate::support::{apply, do_compact, do_put, range, snapshot};
 use crate::value_disk::Disk;
 use driftless_kv::{Command, CompactionRequest, Store};
-use driftless_machine::{
-    Checkpoint, CheckpointFiles, Conversion, Release, RestoreError, Snapshot, StateMachine,
-};
+use driftless_machine::internal::{Checkpoint, CheckpointFiles, Conversion, Release};
+use driftless_machine::{RestoreError, Snapshot, StateMachine};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -17,7 +16,7 @@ pub struct Saved {
 }
 
 pub fn freeze(store: &mut Store) -> Checkpoint {
-    store.checkpoint_files().unwrap().freeze()
+    store.freeze()
 }
 
 pub fn save(store: &mut Store) -> Saved {
@@ -43,7 +42,7 @@ pub fn read(Checkpoint { mut content, release, .. }: Checkpoint) -> std::io::Res
 }
 
 pub fn load(store: &mut Store, mut bytes: &[u8]) -> Result<Release, RestoreError> {
-    store.checkpoint_files().unwrap().load(&mut bytes)
+    store.load(&mut bytes)
 }
 
 /// A member that does the steps of commands, checkpoints, readers and its values' thread in any order.

@@ -5,7 +5,8 @@ use crate::eviction::{evicting, fill, transfer_all};
 use crate::random::Random;
 use crate::support::{do_compact, do_delete, do_put, snapshot};
 use driftless_kv::{History, Kept, Store};
-use driftless_machine::{CheckpointFiles, StateMachine};
+use driftless_machine::StateMachine;
+use driftless_machine::internal::CheckpointFiles;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 

@@ -8,7 +8,7 @@ fn a_read_that_is_given_up_makes_no_further_steps() {
     let put = |key: u32| PutRequest { key: key.to_string().into(), ..PutRequest::default() };
     let commands: Vec<_> = (0..20_000).map(|key| Command::Put(put(key)).encode()).collect();
     let (mut store, through) = (Store::new(), AppliedPosition { term: 1, index: 1 });
-    store.apply(&Batch { through, commands: &commands, sidecar: &|_| unreachable!() });
+    store.apply(&Batch { through, ..Batch::new(&commands) });
     let all = RangeRequest { key: "0".into(), range_end: "a".into(), ..Default::default() };
     let txn = TxnRequest { success: vec![RequestOp::Range(all.clone())], ..Default::default() };
     for (steps_max, is_complete) in [(usize::MAX, true), (2, false)] {

@@ -7,13 +7,12 @@ use driftless_kv::lease::LeaseCommand;
 use driftless_kv::{
     Command, Compare, CompareResult, CompareTarget, PutRequest, RequestOp, Store, TxnRequest,
 };
-use driftless_machine::{AppliedPosition, Batch, StateMachine};
+use driftless_machine::{Batch, StateMachine};
 use std::sync::atomic::Ordering::Relaxed;
 
 fn accepts(store: &mut Store, commands: &[Command]) -> bool {
     let commands: Vec<Bytes> = commands.iter().map(Command::encode).collect();
-    let through = AppliedPosition::default();
-    store.try_apply(&Batch { through, commands: &commands, sidecar: &|_| Bytes::new() }).is_some()
+    store.try_apply(&Batch::new(&commands)).is_some()
 }
 
 #[test]

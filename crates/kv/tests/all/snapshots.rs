@@ -111,7 +111,7 @@ fn alarms_are_in_a_snapshot_of_a_newer_format_only_while_they_are_raised() {
         (Command::Alarm { alarm, is_raised: false }, 4),
     ] {
         let (through, commands) = (AppliedPosition { term: 1, index: 1 }, &[command.encode()]);
-        store.apply(&Batch { through, commands, sidecar: &|_| bytes::Bytes::new() });
+        store.apply(&Batch { through, ..Batch::new(commands) });
         let bytes = snapshot(&mut store, 1 << 16);
         assert_eq!(bytes[8], format);
         let mut restored = Store::new();

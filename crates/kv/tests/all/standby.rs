@@ -2,7 +2,6 @@
 
 use crate::random::Random;
 use crate::support::{apply, do_compact, do_put, put, range, snapshot};
-use bytes::Bytes;
 use driftless_kv::auth::{AuthCommand, AuthError, AuthTable, Caller, TokenKey, UserData};
 use driftless_kv::lease::LeaseCommand;
 use driftless_kv::standby::{
@@ -273,8 +272,7 @@ fn with_the_users_of_the_source_a_change_needs_root() {
         let command = Command::Standby(StandbyCommand::Users(table(2))).encode_for(Some(&caller));
         let replies = store.apply(&Batch {
             through: AppliedPosition { term: 1, index: 1 },
-            commands: &[command],
-            sidecar: &|_| Bytes::new(),
+            ..Batch::new(&[command])
         });
         Reply::decode(&replies[0]).unwrap().0
     };

@@ -5,16 +5,21 @@ use driftless_kv::{
     ApplyError, Command, CompactionRequest, DeleteRangeRequest, Event, PutRequest, RangeRequest,
     Reader, Reply, RequestOp, Response, Store, TxnRequest, TxnResponse,
 };
-use driftless_machine::{AppliedPosition, Batch, StateMachine};
+use driftless_machine::{Batch, BatchContext, StateMachine};
 
 /// Applies commands as one batch.
 pub fn apply_all(store: &mut Store, commands: &[Command]) -> Vec<Result<Response, ApplyError>> {
+    apply_with_protocol(store, commands, 0)
+}
+
+pub fn apply_with_protocol(
+    store: &mut Store,
+    commands: &[Command],
+    protocol: u16,
+) -> Vec<Result<Response, ApplyError>> {
     let commands: Vec<Bytes> = commands.iter().map(Command::encode).collect();
-    let batch = Batch {
-        through: AppliedPosition { term: 1, index: 1 },
-        commands: &commands,
-        sidecar: &|_| Bytes::new(),
-    };
+    let context = BatchContext { protocol, ..BatchContext::default() };
+    let batch = Batch { context: &context, ..Batch::new(&commands) };
     // Like a member.
     let replies = store.try_apply(&batch).unwrap_or_else(|| store.apply(&batch));
     assert_eq!(replies.len(), commands.len(), "one reply each");

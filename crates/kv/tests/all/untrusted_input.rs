@@ -5,6 +5,7 @@ use crate::checksums::correct_checksums;
 use crate::eviction::evicting;
 use crate::model::Model;
 use crate::random::Random;
+use crate::support::apply_with_protocol;
 use crate::support::{apply, delete, do_compact, do_put, put, range, snapshot, then};
 use bytes::Bytes;
 use driftless_kv::{
@@ -96,8 +97,7 @@ fn every_decodable_command_can_be_applied() {
             let bytes = Bytes::from(bytes);
             let replies = store.apply(&Batch {
                 through: AppliedPosition::default(),
-                commands: std::slice::from_ref(&bytes),
-                sidecar: &|_| Bytes::new(),
+                ..Batch::new(std::slice::from_ref(&bytes))
             });
             let reply = Reply::decode(&replies[0]).expect("our own reply");
             let malformed = reply.0 == Err(ApplyError::Malformed);
@@ -252,8 +252,8 @@ fn a_transaction_cannot_return_a_large_value_any_number_of_times() {
     assert_eq!(read, Some(Err(ReadError::ResponseTooLarge)));
     operations.push(RequestOp::Put(put("small", "v")));
     for (protocol, keys) in [(5, 1), (4, 2)] {
-        store.use_protocol(protocol);
-        let written = apply(&mut store, Command::Txn(then(operations.clone())));
+        let command = Command::Txn(then(operations.clone()));
+        let written = apply_with_protocol(&mut store, &[command], protocol).remove(0);
         assert_eq!(written, Err(ApplyError::ResponseTooLarge));
         assert_eq!(store.reader().key_count(), keys, "with protocol {protocol}");
     }
@@ -271,13 +271,13 @@ fn the_size_of_a_response_includes_the_earlier_writes_of_its_transaction() {
         (RequestOp::DeleteRange(delete("other", "")), first, true),
     ] {
         let mut store = Store::new();
-        store.use_protocol(5);
         do_put(&mut store, "first", "v");
         let revision = do_put(&mut store, "large", &large);
 
         let mut operations = vec![write.clone()];
         operations.extend(vec![RequestOp::Range(read); 300]);
-        assert_eq!(apply(&mut store, Command::Txn(then(operations))).is_ok(), fits, "{write:?}");
+        let replies = apply_with_protocol(&mut store, &[Command::Txn(then(operations))], 5);
+        assert_eq!(replies[0].is_ok(), fits, "{write:?}");
         assert!(fits || store.reader().revision() == revision, "{write:?}");
     }
 }

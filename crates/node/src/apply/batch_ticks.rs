@@ -37,6 +37,9 @@ impl BatchTicks {
     }
 
     pub(super) fn add(&mut self, tick: Tick, entry: Index, commands_before: usize) {
+        assert!(self.has_room(), "the batch must end before this tick");
+        let is_last = self.later.last().is_none_or(|it| it.commands_before <= commands_before);
+        assert!(is_last, "ticks are added in log order");
         self.later.push(LaterTick { tick, entry, commands_before });
     }
 
@@ -49,12 +52,16 @@ impl BatchTicks {
         }
     }
 
-    pub(crate) fn first(&self) -> Option<Tick> {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.first.is_none() && self.later.is_empty()
+    }
+
+    pub(super) fn first(&self) -> Option<Tick> {
         self.first
     }
 
     /// The ticks after the first entry, each with the number of commands before it.
-    pub(crate) fn later(&self) -> Vec<(usize, Tick)> {
+    pub(super) fn later(&self) -> Vec<(usize, Tick)> {
         self.later.iter().map(|later| (later.commands_before, later.tick)).collect()
     }
 

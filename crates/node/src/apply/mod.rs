@@ -4,6 +4,7 @@
 pub(crate) mod answers;
 pub(crate) mod applied_members;
 mod batch_ticks;
+pub(crate) mod job;
 pub(crate) mod owner;
 pub(crate) mod portable;
 pub(crate) mod replay;
@@ -14,16 +15,18 @@ pub(crate) mod tally;
 
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::batch_ticks::BatchTicks;
+use crate::apply::job::{ApplyJob, PendingSidecar};
 use crate::apply::sessions::{Admission, AdmittedCommand, Sessions};
 use crate::apply::tally::ComparisonEntry;
 use crate::comparison::replies::Summary;
 use crate::envelope::{Envelope, OpenSession, SessionId};
-use crate::port::{ApplyJob, StopReason};
+use crate::port::StopReason;
 use crate::storage::cache::entry_cost;
 use crate::timekeeper::tick_in;
 use bytes::Bytes;
 use driftless_codec::{Entry, EntryKind, Founders, PeerAddress, Version, Versions};
 use driftless_log::SnapshotMeta;
+use driftless_machine::BatchContext;
 use driftless_raft::{Index, Membership, NodeId, Position};
 use std::sync::Arc;
 use std::vec::IntoIter;
@@ -145,13 +148,6 @@ impl Applier {
         commands.chain(self.ticks.later_entries())
     }
 
-    /// The commands of the current batch that belong to `session`, counted from 0.
-    pub(crate) fn commands_of(&self, session: Option<SessionId>) -> Vec<usize> {
-        let admitted = self.outstanding.iter().flat_map(|it| &it.admitted);
-        let commands = admitted.filter(|it| it.is_fresh).enumerate();
-        commands.filter(|(_, it)| Some(it.session) == session).map(|(number, _)| number).collect()
-    }
-
     /// The Raft algorithm allows to apply the entries up to `last`.
     pub(crate) fn allow(&mut self, last: Index) {
         self.target = self.target.max(last);
@@ -208,13 +204,41 @@ impl Applier {
         admitted: Vec<AdmittedCommand>,
         commands: Vec<Bytes>,
     ) {
+        assert!(self.outstanding.is_none(), "the state machine applies one batch at a time");
+        assert!(through.index > self.applied.index, "a batch has an entry that is not applied");
+        let fresh = admitted.iter().filter(|it| it.is_fresh).count();
+        assert_eq!(fresh, commands.len(), "each reply will belong to one admitted command");
+
         self.outstanding = Some(Outstanding { through, admitted, commands });
     }
 
-    /// The commands of the current batch that are not applied yet.
-    pub(crate) fn job(&self) -> Option<ApplyJob> {
-        let Outstanding { through, commands, .. } = self.outstanding.as_ref()?;
-        Some(ApplyJob { through: *through, commands: commands.clone() })
+    /// The commands of the current batch that are not applied yet. The callers at this member use `own_session`.
+    pub(crate) fn job(
+        &self,
+        own_session: Option<SessionId>,
+        reply_bytes_max: usize,
+    ) -> Option<Box<ApplyJob>> {
+        let Outstanding { through, admitted, commands } = self.outstanding.as_ref()?;
+
+        let fresh = admitted.iter().filter(|it| it.is_fresh).enumerate();
+        let awaited = fresh.filter(|(_, it)| Some(it.session) == own_session);
+        let agreed = self.members.agreed();
+        let context = BatchContext {
+            version: agreed.machine,
+            tick: self.ticks.first(),
+            protocol: agreed.protocol.0,
+            later_ticks: self.ticks.later(),
+            reply_bytes_max,
+            awaited: Some(awaited.map(|(number, _)| number).collect()),
+        };
+
+        let sidecar = PendingSidecar {
+            sessions: self.sessions.clone(),
+            admitted: admitted.clone(),
+            members: self.members.clone(),
+            owner: self.owner.clone(),
+        };
+        Some(Box::new(ApplyJob { through: *through, commands: commands.clone(), context, sidecar }))
     }
 
     /// The state machine has returned `replies`, for all commands or until they had `bytes_max`. Stores
@@ -228,6 +252,8 @@ impl Applier {
         else {
             return Ok(None);
         };
+
+        // Only the limit of the replies may end a batch early. Its rest then becomes the outstanding batch.
         if commands.len() != replies.len() {
             let is_at_limit = replies.iter().map(Bytes::len).sum::<usize>() >= bytes_max;
             let mut fresh = admitted.iter().enumerate().filter(|(_, it)| it.is_fresh);
@@ -239,12 +265,14 @@ impl Applier {
             self.begin_batch(through, admitted.split_off(next), commands.split_off(replies.len()));
             self.ticks.skip(replies.len());
         }
+
         Arc::make_mut(&mut self.sessions).settle(&admitted, replies);
         Ok(Some((through, admitted)))
     }
 
     /// The entries up to `last` are applied.
     pub(crate) fn advance_to(&mut self, last: Position) {
+        assert!(last.index > self.applied.index, "no entry is applied twice");
         self.applied = last;
     }
 
@@ -412,35 +440,4 @@ fn apply_member_entry(entry: &Entry, applied_members: &mut AppliedMembers) -> bo
 /// all members must have the same sessions.
 fn ends_sessions(applied_members: &AppliedMembers) -> bool {
     applied_members.agreed().protocol >= Version::AGREEMENT
-}
-
-/// The node's replicated state, while a batch is being applied.
-#[derive(Clone)]
-pub(crate) struct PendingSidecar {
-    sessions: Arc<Sessions>,
-    admitted: Vec<AdmittedCommand>,
-    members: Arc<AppliedMembers>,
-    owner: Option<Arc<str>>,
-}
-
-impl PendingSidecar {
-    pub(crate) fn of(applier: &Applier) -> Self {
-        let admitted = applier.outstanding.as_ref().map(|it| it.admitted.clone());
-        let (sessions, members) = (applier.sessions.clone(), applier.members.clone());
-        Self {
-            sessions,
-            admitted: admitted.unwrap_or_default(),
-            members,
-            owner: applier.owner.clone(),
-        }
-    }
-
-    /// The sidecar as of the end of the batch.
-    pub(crate) fn sidecar_after(mut self, replies: &[Bytes]) -> Bytes {
-        Arc::make_mut(&mut self.sessions).settle(&self.admitted, replies);
-        if let Some(owner) = &self.owner {
-            Arc::make_mut(&mut self.members).set_owner(owner);
-        }
-        sidecar::encode(&self.sessions, &self.members)
-    }
 }

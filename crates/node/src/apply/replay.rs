@@ -3,12 +3,11 @@
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::{Applier, sidecar};
-use crate::node::machine_port::applied_position;
+use crate::port::machine::Machine;
 use crate::port::{Members, StopReason};
 use bytes::Bytes;
 use driftless_codec::Entry;
 use driftless_log::Recovered;
-use driftless_machine::{Batch, StateMachine};
 use driftless_raft::{Membership, NodeId, Position};
 
 /// The node's part of the replicated state, for a state machine that does not store sidecars.
@@ -30,23 +29,16 @@ impl Replay {
     pub fn apply(
         &mut self,
         mut entries: &[Entry],
-        machine: &mut impl StateMachine,
+        machine: &mut dyn Machine,
     ) -> Result<(), StopReason> {
         while !entries.is_empty() {
             let prepared = self.0.prepare(entries.iter(), entries.len(), None);
             if let Some(placeholder) = prepared.placeholder {
                 return Err(StopReason::WithoutData(placeholder));
             }
-            self.0.begin_batch(prepared.through, prepared.admitted, prepared.commands.clone());
-            let agreed = self.0.members().agreed();
-            machine.use_version(agreed.machine);
-            machine.use_protocol(agreed.protocol.0);
-            if let Some(tick) = self.0.ticks.first() {
-                machine.use_tick(tick);
-            }
-            let (through, commands) = (applied_position(prepared.through), &prepared.commands);
-            let replies = machine.apply(&Batch { through, commands, sidecar: &|_| Bytes::new() });
-            self.0.settle(&replies, usize::MAX)?;
+            self.0.begin_batch(prepared.through, prepared.admitted, prepared.commands);
+            let job = self.0.job(None, usize::MAX).expect("a batch has begun");
+            self.0.settle(&job.run(machine).replies.bytes, usize::MAX)?;
             self.0.advance_to(prepared.through);
             entries = &entries[prepared.entries as usize..];
         }

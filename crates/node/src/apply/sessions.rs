@@ -18,7 +18,7 @@
 use crate::envelope::{Envelope, OpenSession, SessionId};
 use bytes::{BufMut, Bytes, BytesMut};
 use driftless_codec::wire::{DecodeError, Reader, put_bytes};
-use driftless_machine::KEPT_REPLY_BYTES_MAX;
+use driftless_machine::internal::KEPT_REPLY_BYTES_MAX;
 use driftless_raft::{NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -1,8 +1,9 @@
 //! The work of a comparison on a frozen state, which the environment does in the background.
 
+use crate::port::machine::Machine;
 use driftless_log::Disk;
 use driftless_log::DiskFile as _;
-use driftless_machine::{Snapshot, StateMachine};
+use driftless_machine::Snapshot;
 use driftless_raft::Index;
 use std::hash::Hasher as _;
 use std::io;
@@ -19,15 +20,15 @@ const ASIDE_INCOMPLETE: &str = "corrupt.new";
 /// The method of the state machine that freezes its state for a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Freeze {
-    /// [`StateMachine::snapshot`].
+    /// [`Machine::snapshot`].
     Snapshot,
-    /// [`StateMachine::state_to_compare`].
+    /// [`Machine::state_to_compare`].
     StateToCompare,
 }
 
 impl Freeze {
     /// Freezes `machine`.
-    pub fn of(self, machine: &mut impl StateMachine) -> Option<Box<dyn Snapshot>> {
+    pub fn of(self, machine: &mut dyn Machine) -> Option<Box<dyn Snapshot>> {
         match self {
             Self::Snapshot => Some(machine.snapshot()),
             Self::StateToCompare => machine.state_to_compare(),

@@ -4,7 +4,7 @@
 //! the others check it when they apply that entry. No reply waits for this, and an idle group has nothing to summarise.
 
 use bytes::Bytes;
-use driftless_machine::ReplyDigest;
+use driftless_machine::internal::ReplyDigest;
 use driftless_raft::{Index, Time};
 use std::collections::VecDeque;
 
@@ -61,8 +61,6 @@ pub(crate) struct RecentReplies {
     summarised_through: Index,
     /// Since when `digests` waits for a summary.
     since: Option<Time>,
-    /// The digests that the state machine has reported for its last batch.
-    pub(crate) of_batch: Vec<ReplyDigest>,
     /// The summaries in the batch that is being applied.
     pub(crate) to_check: Vec<Summary>,
 }
@@ -74,9 +72,13 @@ impl RecentReplies {
     }
 
     /// The state machine has applied the commands in these entries.
-    pub(crate) fn add_batch(&mut self, entries: impl Iterator<Item = Index>) {
+    pub(crate) fn add_batch(
+        &mut self,
+        entries: impl Iterator<Item = Index>,
+        digests: &[ReplyDigest],
+    ) {
         let mut entries = entries.enumerate();
-        for ReplyDigest { command, digest } in self.of_batch.drain(..) {
+        for &ReplyDigest { command, digest } in digests {
             if let Some((_, entry)) = entries.find(|(number, _)| *number == command) {
                 self.digests.push_back((entry, digest));
             }
@@ -97,7 +99,6 @@ impl RecentReplies {
         if self.digests.is_empty() {
             // A host may have thousands of idle groups.
             self.digests = VecDeque::new();
-            self.of_batch = Vec::new();
         }
 
         if summary.first <= self.missing_through {
@@ -156,9 +157,9 @@ mod tests {
 
     fn reply(replies: &mut RecentReplies, after: u64, digests: &[u64]) {
         let digests = digests.iter().enumerate();
-        replies.of_batch =
+        let digests: Vec<_> =
             digests.map(|(command, &digest)| ReplyDigest { command, digest }).collect();
-        replies.add_batch((after + 1..).map(Index));
+        replies.add_batch((after + 1..).map(Index), &digests);
         replies.age(Time(0));
     }
 

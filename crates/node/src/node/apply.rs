@@ -1,16 +1,15 @@
 //! Applies committed entries to the state machine, and returns its replies to clients.
 
+use crate::apply::job::BatchOutcome;
 use crate::apply::sessions::{AdmittedCommand, CommandOutcome};
 use crate::apply::{Prepared, SessionEvent};
 use crate::envelope::SessionId;
 use crate::node::Node;
+use crate::node::machine_port::stop_at;
 use crate::port::{Action, Answer, Report, RequestError, SnapshotJob, StopReason};
 use crate::requests::refuse_all;
-use crate::snapshots::Saving;
 use crate::storage::ReadPurpose;
-use bytes::Bytes;
 use driftless_codec::Entry;
-use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Position};
 use std::vec::IntoIter;
 
@@ -18,7 +17,7 @@ impl Node {
     /// Loads a snapshot, saves a snapshot and applies entries, as far as possible now.
     pub(super) fn advance_state_machine(&mut self, actions: &mut Vec<Action>) {
         if self.applier.is_busy()
-            || self.snapshots.is_loading()
+            || self.snapshots.loads.is_running()
             || !self.lifecycle.has_started()
             || self.is_paused_for_comparison()
         {
@@ -26,12 +25,12 @@ impl Node {
         }
 
         // A snapshot that waits replaces the state, so no other work on that state is useful.
-        if let Some(meta) = self.snapshots.take_due_load() {
+        if let Some(meta) = self.snapshots.loads.take_waiting() {
             if !self.is_worth_loading(meta.last.index) {
                 self.advance_state_machine(actions);
                 return;
             }
-            self.snapshots.begin_loading(meta.clone());
+            self.snapshots.loads.begin(meta.clone());
             actions.push(Action::Snapshot(SnapshotJob::Load { meta }));
             return;
         }
@@ -42,26 +41,14 @@ impl Node {
         // A snapshot freezes the state between two batches, so it precedes the next batch.
         if self.is_witness() {
             self.compact_as_witness(actions);
-        } else if self.may_save_snapshot() && self.knows_members() {
-            self.save_snapshot(actions);
+        } else if let Some(reason) = self.reason_to_save_now()
+            && self.knows_members()
+        {
+            self.save_state(reason, actions);
         }
         if !self.lifecycle.has_drained() {
             self.apply_next_batch(actions);
         }
-    }
-
-    fn save_snapshot(&mut self, actions: &mut Vec<Action>) {
-        let last = self.applier.applied();
-        let membership = self.raft.log_terms().membership_at(last.index).clone();
-        let meta = SnapshotMeta { last, membership };
-        let (sidecar, maker) = (|| self.applier.sidecar(), self.peers.incarnation());
-        let has_file = self.snapshots.has_checkpoint_files();
-        actions.push(Action::Snapshot(match self.snapshots.begin_saving() {
-            Saving::Snapshot => SnapshotJob::Save { meta, sidecar: sidecar(), maker },
-            Saving::Copy => SnapshotJob::Copy { meta, sidecar: sidecar(), maker },
-            _ if has_file => SnapshotJob::Checkpoint { meta, sidecar: sidecar() },
-            Saving::Checkpoint | Saving::EarlyCheckpoint => SnapshotJob::Sync { meta },
-        }));
     }
 
     /// Applies the next committed entries if they are in memory, and otherwise reads them from the log.
@@ -194,10 +181,8 @@ impl Node {
             self.applied_through(through, actions);
             return;
         }
-        if !commands.is_empty()
-            || self.applier.ticks.first().is_some()
-            || !self.applier.ticks.later().is_empty()
-        {
+
+        if !commands.is_empty() || !self.applier.ticks.is_empty() {
             self.lifecycle.last_change = Some(through.index);
         }
         if self.comparer.is_enabled() {
@@ -205,7 +190,7 @@ impl Node {
         }
         self.replies.to_check = summaries;
         self.applier.begin_batch(through, admitted, commands);
-        actions.extend(self.applier.job().map(Action::Apply));
+        actions.extend(self.apply_action());
     }
 
     /// An applied entry or a snapshot has changed members, addresses or agreed versions.
@@ -220,36 +205,52 @@ impl Node {
     }
 
     /// The size of the replies after which a state machine may end a batch early.
-    pub(super) fn reply_bytes_max(&self) -> usize {
+    fn reply_bytes_max(&self) -> usize {
         self.options.apply_bytes_max.max(1).try_into().unwrap_or(usize::MAX)
     }
 
-    pub(super) fn applied(&mut self, replies: &[Bytes], actions: &mut Vec<Action>) {
-        let (through, admitted) = match self.applier.settle(replies, self.reply_bytes_max()) {
+    /// The action that applies the outstanding batch, or its rest.
+    fn apply_action(&self) -> Option<Action> {
+        let own_session = self.requests.proposals.session();
+        self.applier.job(own_session, self.reply_bytes_max()).map(Action::Apply)
+    }
+
+    /// The state machine has applied the outstanding batch, or its first commands.
+    pub(super) fn applied(&mut self, outcome: BatchOutcome, actions: &mut Vec<Action>) {
+        let BatchOutcome { replies, condition } = outcome;
+        if let Err(failure) = self.note_condition(condition) {
+            return actions.push(stop_at(self.applier.entry_of(failure.command), failure));
+        }
+
+        let (through, admitted) = match self.applier.settle(&replies.bytes, self.reply_bytes_max())
+        {
             Ok(Some(batch)) => batch,
             Ok(None) => return,
             Err(reason) => return actions.push(Action::Stop(reason)),
         };
 
         let fresh = || admitted.iter().filter(|admitted| admitted.is_fresh);
-        self.replies.add_batch(fresh().map(|admitted| admitted.position.index));
+        if self.comparer.is_enabled() {
+            self.comparer.has_reply_digests |= !replies.digests.is_empty();
+            self.replies.add_batch(fresh().map(|it| it.position.index), &replies.digests);
+        }
 
         let is_in_doubt = self.refusal_of_state().is_some();
-        for (admitted, reply) in fresh().zip(replies) {
+        for (admitted, reply) in fresh().zip(replies.bytes) {
             if let Some(token) =
                 self.requests.proposals.applied(admitted.session, admitted.sequence)
             {
                 let answer = if is_in_doubt {
                     Answer::Refused(RequestError::ReplyLost)
                 } else {
-                    Answer::Applied { position: admitted.position, reply: reply.clone() }
+                    Answer::Applied { position: admitted.position, reply }
                 };
                 actions.push(Action::Answer { token, answer });
             }
         }
 
-        match self.applier.job() {
-            Some(rest) => actions.push(Action::Apply(rest)),
+        match self.apply_action() {
+            Some(rest) => actions.push(rest),
             None => self.applied_through(through, actions),
         }
     }

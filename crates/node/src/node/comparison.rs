@@ -7,16 +7,17 @@ use crate::comparison::{
     AsideCause, Comparison, ComparisonConditions, ComparisonDone, ComparisonJob, Freeze,
 };
 use crate::node::Node;
+use crate::port::machine::Machine;
 use crate::port::{Action, RequestError};
 use driftless_codec::{EntryKind, Version};
-use driftless_machine::{Snapshot, StateMachine};
+use driftless_machine::Snapshot;
 use driftless_raft::{Index, Moment, NodeId, Role, Time};
 
 impl Node {
     /// Lets this member take part in comparisons, if its state machine offers them. It asks for one
     /// at its start, and `compare_every_us` after each. To be called before the first event. Afterwards,
     /// call [`Node::freeze_for_comparison`] after each [`Node::flush`].
-    pub fn enable_comparisons(&mut self, machine: &mut impl StateMachine) {
+    pub fn enable_comparisons(&mut self, machine: &mut dyn Machine) {
         let interval_us = self.options.compare_every_us;
         self.comparer.set_interval(machine.state_to_compare().map(|_| interval_us));
         self.begin_replay_check();
@@ -37,7 +38,7 @@ impl Node {
     ) -> Option<ComparisonJob> {
         if !self.is_paused_for_comparison()
             || self.applier.is_busy()
-            || self.snapshots.is_loading()
+            || self.snapshots.loads.is_running()
             || self.lifecycle.has_stopped()
         {
             return None;
@@ -143,7 +144,7 @@ impl Node {
         let last = self.storage.repair.readable(self.applier.last_allowed());
         self.comparer.has_waiting_copy()
             && self.applier.applied().index >= last
-            && !self.snapshots.must_load()
+            && !self.snapshots.loads.is_pending()
             && !self.storage.repair.lacks_snapshot()
     }
 

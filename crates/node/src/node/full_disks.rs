@@ -2,19 +2,12 @@
 
 use crate::node::Node;
 use crate::port::{Action, Report};
-use crate::storage::log_space::{FreesSpace, FullDisks, entry_bytes};
+use crate::storage::log_space::{FullDisks, entry_bytes};
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::Room;
 use driftless_raft::{Message, Moment, NodeId, Role, Time};
 
 impl Node {
-    /// Sets the function that recognises commands that free space, such as deletions. These
-    /// commands are replicated while disks are nearly full. To be called before the first event.
-    /// All members should use the same function.
-    pub fn set_frees_space(&mut self, frees_space: FreesSpace) {
-        self.storage.space.set_frees_space(frees_space);
-    }
-
     /// The disks that are nearly full, as far as this member knows.
     pub fn full_disks(&self, now: Time) -> FullDisks {
         let mut members = self.storage.space.full_peers(now);

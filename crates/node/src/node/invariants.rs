@@ -23,7 +23,7 @@ impl Node {
         }
 
         assert!(
-            !(applier.is_busy() && snapshots.is_loading()),
+            !(applier.is_busy() && snapshots.loads.is_running()),
             "the state machine does not load a snapshot while it applies a batch"
         );
         assert_eq!(storage.payloads.offered(), 0, "payloads are offered for one step");

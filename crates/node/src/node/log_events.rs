@@ -141,7 +141,7 @@ impl Node {
         actions: &mut Vec<Action>,
     ) {
         // A snapshot may have replaced these entries in the meantime.
-        if !self.applier.end_reading(first) || self.snapshots.must_load() {
+        if !self.applier.end_reading(first) || self.snapshots.loads.is_pending() {
             self.advance_state_machine(actions);
             return;
         }

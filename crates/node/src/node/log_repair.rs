@@ -190,7 +190,7 @@ impl Node {
             self.snapshots.set_newest(meta.clone());
             self.snapshots.depend_on_file();
             if self.is_worth_loading(last) {
-                self.snapshots.request_load(meta.clone());
+                self.snapshots.loads.request(meta.clone());
             }
             self.compact(moment, last, actions);
             self.advance_state_machine(actions);

@@ -1,39 +1,47 @@
-//! Passes batches to the state machine, on the node's own thread or on another thread.
+//! Tells the node about its state machine.
 
-use crate::apply::PendingSidecar;
 use crate::node::Node;
-use crate::port::{Action, ApplyJob, Event, Report, StopReason};
-use bytes::Bytes;
-use driftless_machine::{AppliedPosition, Batch, Failure, StateMachine};
-use driftless_raft::{Index, Position};
+use crate::port::machine::{Condition, Machine};
+use crate::port::{Action, Report, StopReason};
+use driftless_machine::Failure;
+use driftless_raft::Index;
 use std::time::Duration;
 
 impl Node {
-    /// Notes the timers and the size of the state machine, and stops if it has failed. Call this before the first
-    /// event, and before each event that reports an applied batch or a loaded snapshot.
-    pub fn observe_machine(&mut self, machine: &impl StateMachine, actions: &mut Vec<Action>) {
-        self.timekeeper.observe(machine.time_since(), machine.next_timer());
-        self.applier.ticks.allows_later = machine.takes_later_ticks();
-        self.snapshots.set_state_bytes(machine.snapshot_bytes());
-        self.replies.of_batch.clear();
-        if self.comparer.is_enabled() {
-            machine.reply_digests(&mut self.replies.of_batch);
-            self.comparer.has_reply_digests |= !self.replies.of_batch.is_empty();
+    /// Adapts the node to `machine`, which is open. To be called before the first event.
+    pub fn attach(&mut self, machine: &dyn Machine, actions: &mut Vec<Action>) {
+        assert!(!self.lifecycle.has_started(), "the first hello already announces the version");
+
+        let profile = machine.profile();
+        self.changes.versions.set_machine_version(profile.newest_version);
+        self.peers.set_machine_version(profile.newest_version);
+        self.storage.space.set_frees_space(profile.frees_space);
+        self.applier.ticks.allows_later = profile.takes_later_ticks;
+
+        let condition = machine.condition();
+        if let Some(command) = &condition.initial_command {
+            let bytes_max = self.command_bytes_max();
+            if command.len() > bytes_max {
+                let report = Report::InitialStateNotLogged { bytes: command.len(), bytes_max };
+                actions.push(Action::Report(report));
+            } else {
+                self.requests.proposals.begin_with(command.clone());
+            }
         }
-        match machine.initial_command() {
-            None => self.requests.proposals.end_initial(),
-            Some(_) if self.lifecycle.has_started() => {}
-            Some(command) => match (command.len(), self.command_bytes_max()) {
-                (bytes, bytes_max) if bytes > bytes_max => {
-                    actions
-                        .push(Action::Report(Report::InitialStateNotLogged { bytes, bytes_max }));
-                }
-                _ => self.requests.proposals.begin_with(command),
-            },
+        if let Err(failure) = self.note_condition(condition) {
+            actions.push(stop_at(self.applier.entry_of(None), failure));
+            self.stop(actions);
         }
-        if let Some(failure) = machine.failure() {
-            self.machine_failed(failure, actions);
+    }
+
+    /// Notes the timers and the size of a state that has changed. After a failure, the caller must stop the node.
+    pub(super) fn note_condition(&mut self, condition: Condition) -> Result<(), Failure> {
+        self.timekeeper.observe(condition.time_since, condition.next_timer);
+        self.snapshots.set_state_bytes(condition.snapshot_bytes);
+        if condition.initial_command.is_none() {
+            self.requests.proposals.end_initial();
         }
+        condition.failure.map_or(Ok(()), Err)
     }
 
     /// The entry with a command of the batch that is being applied; without a command, its first entry.
@@ -43,74 +51,13 @@ impl Node {
         move |command| command.and_then(|command| commands.get(command).copied()).unwrap_or(first)
     }
 
-    fn machine_failed(&mut self, Failure { command, why }: Failure, actions: &mut Vec<Action>) {
-        let loading = self.snapshots.end_loading().map(|meta| meta.last.index);
-        let entry = loading.unwrap_or_else(|| self.applier.entry_of(command));
-        actions.push(Action::Stop(StopReason::MachineFailed { entry, why }));
-        self.stop(actions);
-    }
-
     /// Sets the time since 1970 for the ticks that the next [`Node::flush`] appends.
     pub fn set_wall_clock(&mut self, since_epoch: Duration) {
         self.timekeeper.set_wall_clock(since_epoch);
     }
 }
 
-/// Applies a batch of `node`, and returns the event with the replies.
-pub fn apply_inline<M: StateMachine>(node: &Node, machine: &mut M, job: &ApplyJob) -> Event {
-    announce(node)(machine);
-    let sidecar = |replies: &[Bytes]| PendingSidecar::of(&node.applier).sidecar_after(replies);
-    Event::Applied { replies: machine.apply(&batch(job, &sidecar)) }
-}
-
-/// Applies a batch like [`apply_inline`], unless the state machine declines the batch. See
-/// [`apply_detached`].
-pub fn try_apply_inline<M: StateMachine>(
-    node: &Node,
-    machine: &mut M,
-    job: &ApplyJob,
-) -> Option<Event> {
-    announce(node)(machine);
-    let sidecar = |replies: &[Bytes]| PendingSidecar::of(&node.applier).sidecar_after(replies);
-    Some(Event::Applied { replies: machine.try_apply(&batch(job, &sidecar))? })
-}
-
-/// Returns a function that applies a batch on any thread, while `node` handles other events.
-pub fn apply_detached<M: StateMachine>(
-    node: &Node,
-    job: ApplyJob,
-) -> impl FnOnce(&mut M) -> Event + Send + use<M> {
-    let (announce, state) = (announce(node), PendingSidecar::of(&node.applier));
-    move |machine| {
-        announce(machine);
-        let sidecar = |replies: &[Bytes]| state.clone().sidecar_after(replies);
-        Event::Applied { replies: machine.apply(&batch(&job, &sidecar)) }
-    }
-}
-
-/// Converts a position to the type of the state machine.
-pub fn applied_position(position: Position) -> AppliedPosition {
-    AppliedPosition { term: position.term.0, index: position.index.0 }
-}
-
-/// Returns a function that tells the state machine the conditions of the next batch.
-fn announce<M: StateMachine>(node: &Node) -> impl FnOnce(&mut M) + Send + use<M> {
-    let agreed = node.agreed_versions();
-    let (tick, later_ticks) = (node.applier.ticks.first(), node.applier.ticks.later());
-    let reply_bytes_max = node.reply_bytes_max();
-    let awaited = node.applier.commands_of(node.requests.proposals.session());
-    move |machine| {
-        machine.use_awaited(awaited);
-        machine.use_version(agreed.machine);
-        machine.use_protocol(agreed.protocol.0);
-        machine.use_reply_limit(reply_bytes_max);
-        if let Some(tick) = tick {
-            machine.use_tick(tick);
-        }
-        machine.use_later_ticks(later_ticks);
-    }
-}
-
-fn batch<'a>(job: &'a ApplyJob, sidecar: &'a dyn Fn(&[Bytes]) -> Bytes) -> Batch<'a> {
-    Batch { through: applied_position(job.through), commands: &job.commands, sidecar }
+/// The state machine has failed on `entry`.
+pub(super) fn stop_at(entry: Index, failure: Failure) -> Action {
+    Action::Stop(StopReason::MachineFailed { entry, why: failure.why })
 }

@@ -116,7 +116,7 @@ impl Node {
                 self.links_changed(moment, change, actions);
             }
             Event::Log(done) => self.log_done(moment, done, actions),
-            Event::Applied { replies } => self.applied(&replies, actions),
+            Event::Applied(outcome) => self.applied(outcome, actions),
             Event::Snapshot(done) => self.snapshot_done(moment, done, actions),
             Event::LeaderReply { to, reply } => {
                 self.on_application_reply(moment, to, reply, actions);
@@ -274,13 +274,6 @@ impl Node {
     /// so it may be passed to the node together with the next other event.
     pub fn is_confirming_reads(&self) -> bool {
         self.requests.reads.is_confirming()
-    }
-
-    /// Sets the newest version that the state machine supports. The default is 0. To be called
-    /// before the first event.
-    pub fn set_machine_version(&mut self, version: u32) {
-        self.changes.versions.set_machine_version(version);
-        self.peers.set_machine_version(version);
     }
 
     /// The versions that all members support and use, as of the last entry that this member has applied.

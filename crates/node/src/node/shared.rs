@@ -197,7 +197,7 @@ impl Node {
         through: Index,
         actions: &mut Vec<Action>,
     ) -> bool {
-        if self.snapshots.is_saving() || self.snapshots.must_load() {
+        if self.snapshots.is_saving() || self.snapshots.loads.is_pending() {
             return true;
         }
         let covered = self.snapshots.to_send().map_or(Index(0), |newest| newest.last.index);

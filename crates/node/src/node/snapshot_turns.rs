@@ -2,6 +2,7 @@
 
 use crate::node::Node;
 use crate::port::Action;
+use crate::snapshots::due::Reason;
 use crate::snapshots::turns::places;
 use driftless_codec::{PeerFrame, SnapshotClaim};
 use driftless_raft::{Index, Time};
@@ -12,14 +13,11 @@ impl Node {
         self.snapshots.is_saving()
     }
 
-    /// Whether to begin a snapshot now.
-    pub(super) fn may_save_snapshot(&self) -> bool {
-        let is_low = self.storage.space.is_low();
-        self.snapshots.due(&self.options, is_low)
-            && !self.has_unproven_replay()
-            && (self.turns.is_granted()
-                || !self.takes_turns()
-                || !self.snapshots.can_wait(&self.options, is_low))
+    /// The reason to save the state now, unless it must wait for the check of a replay or for this member's turn.
+    pub(super) fn reason_to_save_now(&self) -> Option<Reason> {
+        let reason = self.snapshots.due(&self.options, self.storage.space.is_low())?;
+        let waits_for_turn = reason.can_wait() && self.takes_turns() && !self.turns.is_granted();
+        if waits_for_turn || self.has_unproven_replay() { None } else { Some(reason) }
     }
 
     /// A turn is not worth its delay for a quick snapshot, or if no quorum gains from it.
@@ -35,7 +33,7 @@ impl Node {
         let claim = if self.snapshots.is_saving() {
             SnapshotClaim::Saving
         } else if self.takes_turns()
-            && self.snapshots.due(&self.options, false)
+            && self.snapshots.due(&self.options, false).is_some()
             && !self.storage.repair.lacks_snapshot()
             && !self.has_unproven_replay()
         {

@@ -82,7 +82,7 @@ impl Node {
                 // A witness has no state to load.
                 applied = applied.max(newest.last);
             } else if newest.last.index > applied.index {
-                snapshots.request_load(newest);
+                snapshots.loads.request(newest);
             }
         }
 

@@ -8,25 +8,32 @@ mod client;
 mod election;
 mod jobs;
 mod leader_request;
+pub(crate) mod machine;
 mod members;
 mod options;
 mod report;
 mod settings;
+mod snapshot_jobs;
 mod stop_reason;
 mod waits;
 
 pub use client::{Answer, ClientRequest, RequestError, RequestToken};
 pub use election::Election;
 pub(crate) use election::{ElectionReason, HandOver, Unfit};
-pub use jobs::{ApplyJob, LogDone, LogJob, ReadFailure, SnapshotChunk, SnapshotDone, SnapshotJob};
+pub use jobs::{LogDone, LogJob, ReadFailure};
 pub use leader_request::{LeaderReply, LeaderRequestRefusal, ReplyTo};
+pub use machine::{Condition, FreesSpace, Machine, Profile};
 pub use members::{Member, MemberChange, MemberKind, Members, StartMode};
 pub use options::NodeOptions;
 pub use report::{FrameFault, Report, Status, VersionStatus, join_refusal};
 pub use settings::{SettingError, StartError, check_log_options};
+pub use snapshot_jobs::{
+    Keeping, SavedState, SnapshotChunk, SnapshotDone, SnapshotFailure, SnapshotJob, Unused,
+};
 pub use stop_reason::StopReason;
 pub use waits::{Wait, Waits};
 
+use crate::apply::job::{ApplyJob, BatchOutcome};
 use bytes::Bytes;
 use driftless_raft::NodeId;
 
@@ -89,11 +96,7 @@ pub enum Event {
     /// The log has a result.
     Log(LogDone),
     /// The state machine has applied the batch of the outstanding [`ApplyJob`].
-    Applied {
-        /// One reply for each command, in order; or fewer, if they have reached the limit of
-        /// `StateMachine::use_reply_limit`.
-        replies: Vec<Bytes>,
-    },
+    Applied(BatchOutcome),
     /// A snapshot job has a result.
     Snapshot(SnapshotDone),
     /// The application has replied to the request of an [`Action::PassRequest`], or has failed to.
@@ -111,10 +114,10 @@ pub enum Action {
     /// Submit a job to the log. Jobs are executed in order. Waiting appends share one write and
     /// one sync (see [`crate::run_log_jobs`]).
     Log(LogJob),
-    /// Apply a batch to the state machine, then send [`Event::Applied`]. At most one batch is
+    /// [Run](ApplyJob::run) a batch, then send [`Event::Applied`]. At most one batch is
     /// outstanding.
-    Apply(ApplyJob),
-    /// Execute a snapshot job.
+    Apply(Box<ApplyJob>),
+    /// [Begin](SnapshotJob::begin) a snapshot job now, and then [run](crate::SnapshotPort::run) it after the earlier ones.
     Snapshot(SnapshotJob),
     /// Write a frame to a link. The frames of a link stay in order.
     Write {

@@ -4,7 +4,7 @@
 
 use bytes::Bytes;
 use driftless_log::{Disk, SnapshotError, SnapshotWriter};
-use driftless_machine::{Checkpoint, Conversion, Converter};
+use driftless_machine::internal::{Checkpoint, Conversion, Converter};
 use driftless_raft::Position;
 use std::sync::Arc;
 

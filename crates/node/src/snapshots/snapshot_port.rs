@@ -1,17 +1,19 @@
-//! Executes snapshot jobs, on the snapshot thread and in the simulator. A file contains the
-//! sidecar (its length, then its bytes), followed by the data of the state machine.
+//! The executor of snapshot jobs. Single members, hosts, the simulator and the tests of the node all use it.
+//!
+//! A file contains the sidecar (its length, then its bytes), followed by the data of the state machine.
 
 use super::incoming::{Converted, Incoming};
 use super::streamed_copy::StreamedCopy;
+use super::task::{Frozen, SnapshotTask};
 use crate::comparison::{ComparisonDone, ComparisonJob};
-use crate::port::{SnapshotChunk, SnapshotDone};
+use crate::port::machine::Machine;
+use crate::port::{SavedState, SnapshotChunk, SnapshotDone, SnapshotFailure, SnapshotJob, Unused};
 use bytes::Bytes;
 use driftless_log::{
     Disk, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotStore, SnapshotWriter,
 };
-use driftless_machine::{
-    Checkpoint, Converter, Forkable, Release, Snapshot, StateMachine, SyncJob,
-};
+use driftless_machine::Snapshot;
+use driftless_machine::internal::{Checkpoint, Converter, Release};
 use driftless_raft::{GroupId, NodeId, Position};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -24,9 +26,6 @@ mod tests;
 const PIECE_BYTES: usize = 256 << 10;
 /// A longer sidecar is not valid.
 const SIDECAR_BYTES_MAX: u64 = 1 << 30;
-
-/// An error of the disk, or of the state machine.
-type SaveError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The snapshot files of one group, and the transfers in progress.
 pub struct SnapshotPort<D: Disk + Clone> {
@@ -72,71 +71,96 @@ impl<D: Disk + Clone> SnapshotPort<D> {
     }
 
     /// From now on, received snapshots become checkpoint files, if `machine` has those.
-    pub fn convert_for(&mut self, machine: &mut impl StateMachine) {
+    pub fn convert_for(&mut self, machine: &mut dyn Machine) {
         self.converter = machine.checkpoint_files().map(|files| files.converter());
     }
 
-    /// Saves the state of a frozen state machine.
-    pub fn save(
+    /// Executes a task, and returns the result for the node, if it has one. A task that [loads](SnapshotTask::loads)
+    /// needs `machine`.
+    ///
+    /// An error means that unused files remain. The node need not learn that, because a later task removes them.
+    pub fn run(
+        &mut self,
+        task: SnapshotTask,
+        machine: Option<&mut dyn Machine>,
+    ) -> io::Result<Option<SnapshotDone>> {
+        let SnapshotTask { job, frozen } = task;
+        assert_eq!(frozen.is_some(), job.saves_state(), "`begin` has frozen what the job needs");
+
+        let done = match job {
+            SnapshotJob::Checkpoint(state) | SnapshotJob::OpenTransfer(state) => {
+                self.save(state, frozen.expect("it was checked above"))
+            }
+            SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
+                SnapshotDone::Chunk { to, result: self.read_chunk(to, snapshot, offset, bytes_max) }
+            }
+            SnapshotJob::Receive(chunk) => self.receive(chunk).unwrap_or_else(|failure| {
+                self.writing = None;
+                SnapshotDone::WriteFailed(failure)
+            }),
+            SnapshotJob::Load { meta } => {
+                let machine = machine.expect("the environment lends the state machine to a load");
+                let result = self.load(&meta, machine);
+                SnapshotDone::Loaded { result, condition: machine.condition() }
+            }
+            SnapshotJob::Discard(unused) => return self.discard(unused).map(|()| None),
+        };
+        Ok(Some(done))
+    }
+
+    fn save(&mut self, state: SavedState, frozen: Frozen) -> SnapshotDone {
+        let SavedState { meta, sidecar, maker, .. } = state;
+        let is_whole = !matches!(frozen, Frozen::Sync(_) | Frozen::CheckpointFile(_));
+
+        let saved = match frozen {
+            Frozen::SnapshotFile(mut content) => {
+                self.save_snapshot(&meta, &sidecar, maker, content.as_mut())
+            }
+            Frozen::CopyFile(mut content) => {
+                self.make_room();
+                write_file(self.store.begin_copy(self.group, &meta, maker), &sidecar, &mut *content)
+            }
+            Frozen::CheckpointFile(checkpoint) => {
+                self.make_room();
+                self.write_checkpoint(&meta, &sidecar, checkpoint, |_| {})
+            }
+            Frozen::Sync(sync) => {
+                self.store.allow_checkpoints().and_then(|()| sync()).map_err(Into::into)
+            }
+            Frozen::Stream(content) => {
+                let start = [&(sidecar.len() as u64).to_le_bytes(), &sidecar[..]].concat().into();
+                self.streamed = Some(StreamedCopy::new(meta.clone(), maker, start, content));
+                Ok(())
+            }
+        };
+        SnapshotDone::Saved { result: saved.map(|()| meta), is_whole }
+    }
+
+    /// Writes a file with a whole state.
+    pub fn save_snapshot(
         &mut self,
         meta: &SnapshotMeta,
         sidecar: &[u8],
         maker: u64,
-        frozen: &mut dyn Snapshot,
-    ) -> SnapshotDone {
+        content: &mut dyn Snapshot,
+    ) -> Result<(), SnapshotFailure> {
         self.make_room();
-        let writer = self.store.begin(self.group, meta, maker);
-        SnapshotDone::Saved { result: write_file(writer, meta, sidecar, frozen) }
+        write_file(self.store.begin(self.group, meta, maker), sidecar, content)
     }
 
-    /// Like [`Self::save`], but the file is only for followers and exports.
-    pub fn save_copy(
-        &mut self,
-        meta: &SnapshotMeta,
-        sidecar: &[u8],
-        maker: u64,
-        frozen: &mut dyn Snapshot,
-    ) -> SnapshotDone {
-        self.make_room();
-        let writer = self.store.begin_copy(self.group, meta, maker);
-        SnapshotDone::Saved { result: write_file(writer, meta, sidecar, frozen) }
-    }
-
-    /// Like [`Self::save_copy`], but without a file, and only for followers.
-    pub fn stream_copy(
-        &mut self,
-        meta: SnapshotMeta,
-        sidecar: &[u8],
-        maker: u64,
-        frozen: Box<dyn Forkable>,
-    ) -> SnapshotDone {
-        let start = [&(sidecar.len() as u64).to_le_bytes(), sidecar].concat().into();
-        self.streamed = Some(StreamedCopy::new(meta.clone(), maker, start, frozen));
-        SnapshotDone::Saved { result: Ok(meta) }
-    }
-
-    /// Saves a checkpoint file. It replaces an earlier file at the same position.
-    pub fn save_checkpoint(
-        &mut self,
-        meta: &SnapshotMeta,
-        sidecar: &[u8],
-        checkpoint: Checkpoint,
-    ) -> SnapshotDone {
-        self.make_room();
-        let result = self.write_checkpoint(meta, sidecar, checkpoint, |_| {});
-        SnapshotDone::Synced { result }
-    }
-
+    /// Writes a checkpoint file. It replaces an earlier file at the same position.
     fn write_checkpoint(
         &mut self,
         meta: &SnapshotMeta,
         sidecar: &[u8],
         Checkpoint { mut content, copy_bytes, release }: Checkpoint,
         set_pace: fn(&mut SnapshotWriter<D>),
-    ) -> Result<SnapshotMeta, String> {
+    ) -> Result<(), SnapshotFailure> {
         let mut writer = self.store.begin_checkpoint(self.group, meta, copy_bytes);
-        writer.iter_mut().for_each(set_pace);
-        let result = write_file(writer, meta, sidecar, content.as_mut());
+        if let Ok(writer) = &mut writer {
+            set_pace(writer);
+        }
+        let result = write_file(writer, sidecar, content.as_mut());
 
         if result.is_ok() {
             self.release_checkpoints(|last| last == meta.last);
@@ -169,17 +193,6 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         self.sending.retain(|_, sending| std::mem::take(&mut sending.is_active));
     }
 
-    /// Makes the batches of a state machine durable, up to `meta.last`.
-    pub fn sync(&self, meta: SnapshotMeta, job: SyncJob) -> SnapshotDone {
-        let synced = self.store.allow_checkpoints().and_then(|()| job());
-        SnapshotDone::Synced { result: synced.map(|()| meta).map_err(|error| error.to_string()) }
-    }
-
-    /// Closes the files of abandoned transfers, which occupy the disk even if they were removed.
-    pub fn end_transfers(&mut self) {
-        self.sending.clear();
-    }
-
     /// Saves a snapshot for a member that has not started yet.
     pub fn save_first(
         &mut self,
@@ -187,16 +200,15 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         sidecar: &[u8],
         maker: u64,
         state: FirstState<'_>,
-    ) -> Result<(), SaveError> {
+    ) -> Result<(), SnapshotFailure> {
         match state {
-            FirstState::Snapshot(frozen) => {
+            FirstState::Snapshot(content) => {
                 let mut writer = self.store.begin(self.group, meta, maker)?;
                 writer.sync_rarely();
-                write_snapshot(writer, sidecar, frozen)
+                write_file(Ok(writer), sidecar, content)
             }
             FirstState::Checkpoint(checkpoint) => {
-                self.write_checkpoint(meta, sidecar, checkpoint, SnapshotWriter::sync_rarely)?;
-                Ok(())
+                self.write_checkpoint(meta, sidecar, checkpoint, SnapshotWriter::sync_rarely)
             }
         }
     }
@@ -206,32 +218,28 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         job.advance(self.store.disk())
     }
 
-    /// Loads the snapshot at `meta.last` into the state machine.
-    pub fn load<M: StateMachine>(&mut self, meta: &SnapshotMeta, machine: &mut M) -> SnapshotDone {
-        SnapshotDone::Loaded { result: self.try_load(meta, machine) }
-    }
-
-    fn try_load(
+    /// Loads the file at `meta.last` into the state machine, and returns its sidecar.
+    pub fn load(
         &mut self,
         meta: &SnapshotMeta,
-        machine: &mut impl StateMachine,
-    ) -> Result<Option<Bytes>, String> {
+        machine: &mut dyn Machine,
+    ) -> Result<Bytes, SnapshotFailure> {
         let mut reader = match self.store.read(self.group, meta.last) {
-            Err(SnapshotError::NotFound) => return Ok(None),
-            opened => opened.map_err(|error| error.to_string())?,
+            Err(SnapshotError::NotFound) => return Err(SnapshotFailure::Missing),
+            opened => opened?,
         };
-        if machine.needs_verified_snapshot() {
-            reader.verify().map_err(|error| error.to_string())?;
+        if machine.profile().needs_verified_snapshot {
+            reader.verify()?;
         }
-        let sidecar = read_sidecar(&mut reader).map_err(|error| error.to_string())?;
+
+        let sidecar = read_sidecar(&mut reader)?;
         if reader.is_checkpoint() {
-            let files = machine.checkpoint_files().ok_or("it refers to the files of a server")?;
-            let release = files.load(&mut reader).map_err(|error| error.to_string())?;
-            self.checkpoints.push((meta.last, release));
+            let files = machine.checkpoint_files().ok_or(SnapshotFailure::OfServer)?;
+            self.checkpoints.push((meta.last, files.load(&mut reader)?));
         } else {
-            machine.restore(&mut reader).map_err(|error| error.to_string())?;
+            machine.restore(&mut reader)?;
         }
-        Ok(Some(sidecar))
+        Ok(sidecar)
     }
 
     /// Opens and verifies the newest snapshot. Returns its sidecar, and the file at the data of the state machine.
@@ -250,135 +258,122 @@ impl<D: Disk + Clone> SnapshotPort<D> {
         snapshot: Position,
         offset: u64,
         bytes_max: usize,
-    ) -> SnapshotDone {
-        let result = self.try_read_chunk(to, snapshot, offset, bytes_max);
-        if result.as_ref().map_or(true, |chunk| chunk.done) {
+    ) -> Result<SnapshotChunk, SnapshotFailure> {
+        assert!(bytes_max > 0, "a transfer must advance");
+
+        let result = self.read_from_copy_or_file(to, snapshot, offset, bytes_max);
+        let has_ended = result.as_ref().map_or(true, |chunk| chunk.done);
+        if has_ended {
             self.sending.remove(&to);
         }
-        SnapshotDone::Chunk { to, result }
+        result
     }
 
-    fn try_read_chunk(
+    fn read_from_copy_or_file(
         &mut self,
         to: NodeId,
         snapshot: Position,
         mut offset: u64,
         bytes_max: usize,
-    ) -> Result<SnapshotChunk, String> {
+    ) -> Result<SnapshotChunk, SnapshotFailure> {
         let open = self.sending.get(&to).map(|sending| sending.reader.meta().last);
-        let continues = offset > 0 && open == Some(snapshot);
-        if let Some(copy) = self.streamed.as_mut().filter(|_| !continues) {
-            self.sending.remove(&to);
-            let offset = if copy.meta.last == snapshot { offset } else { 0 };
-            return copy.read_chunk(to, offset, bytes_max).map_err(|error| error.to_string());
-        }
+        let continues_file = offset > 0 && open == Some(snapshot);
 
-        if !continues {
-            let resumed = (offset > 0).then_some(snapshot);
-            let reader = self.store.read_to_send(self.group, resumed);
-            let reader = reader.map_err(|error| error.to_string())?;
+        // The offset belongs to `snapshot`, so the transfer of any other state begins at 0.
+        if !continues_file {
+            self.sending.remove(&to);
+            if let Some(copy) = &mut self.streamed {
+                let offset = if copy.meta.last == snapshot { offset } else { 0 };
+                return Ok(copy.read_chunk(to, offset, bytes_max)?);
+            }
+            let reader = self.store.read_to_send(self.group, (offset > 0).then_some(snapshot))?;
             offset = if reader.meta().last == snapshot { offset } else { 0 };
             self.sending.insert(to, OpenTransfer { reader, is_active: true });
         }
+
         let OpenTransfer { reader, is_active } =
             self.sending.get_mut(&to).expect("it was inserted above");
         *is_active = true;
-        let bytes = reader.read_chunk_at(offset, bytes_max).map_err(|error| error.to_string())?;
-        let done = offset + bytes.len() as u64 >= reader.len();
-        let (meta, maker) = (reader.meta().clone(), reader.maker().expect("it is no checkpoint"));
-        Ok(SnapshotChunk { meta, maker, offset, bytes: bytes.into(), done })
+        let bytes = reader.read_chunk_at(offset, bytes_max)?;
+        Ok(SnapshotChunk {
+            meta: reader.meta().clone(),
+            maker: reader.maker().expect("a checkpoint file is never sent"),
+            offset,
+            done: offset + bytes.len() as u64 >= reader.len(),
+            bytes: bytes.into(),
+        })
     }
 
     /// Writes a received chunk. A chunk that does not start at the end of the file is ignored,
     /// and the result says where the file ends.
-    pub fn write_chunk(
-        &mut self,
-        meta: SnapshotMeta,
-        maker: u64,
-        offset: u64,
-        bytes: &[u8],
-        done: bool,
-    ) -> SnapshotDone {
-        match self.try_write_chunk(&meta, maker, offset, bytes, done) {
-            Ok((received, done)) => SnapshotDone::Written { meta, received, done },
-            Err(error) => {
-                self.writing = None;
-                SnapshotDone::WriteFailed { meta, error: error.to_string() }
-            }
-        }
-    }
-
-    fn try_write_chunk(
-        &mut self,
-        meta: &SnapshotMeta,
-        maker: u64,
-        offset: u64,
-        bytes: &[u8],
-        done: bool,
-    ) -> Result<(u64, bool), SaveError> {
+    fn receive(&mut self, chunk: SnapshotChunk) -> Result<SnapshotDone, SnapshotFailure> {
+        let SnapshotChunk { meta, maker, offset, bytes, done } = chunk;
         let same = matches!(&self.writing, Some((by, writer))
             if *by == maker && writer.last() == meta.last);
+
         // Rule IS.2: create a new snapshot file for the first chunk, or resume the file of an
         // interrupted transfer.
         if !same {
             self.writing = None;
-            let file = match self.store.resume(self.group, meta, maker)? {
+            let file = match self.store.resume(self.group, &meta, maker)? {
                 Some(file) => file,
-                None => self.store.begin(self.group, meta, maker)?,
+                None => self.store.begin(self.group, &meta, maker)?,
             };
             self.writing = Some((maker, Incoming::new(file, self.converter.clone())));
         }
+
         let (_, writer) = self.writing.as_mut().expect("it was inserted above");
         // Rule IS.3: write the data into the snapshot file at the given offset.
         if writer.received() != offset {
-            return Ok((writer.received(), false));
+            return Ok(SnapshotDone::Written { meta, received: writer.received(), done: false });
         }
-        writer.write(bytes)?;
+        writer.write(&bytes)?;
         let received = writer.received();
+
         // Rule IS.5: save the snapshot file, and discard any older or partial snapshot (older ones
         // once the log no longer needs them).
         if done && let Some((_, writer)) = self.writing.take() {
-            self.complete(meta, writer)?;
+            self.complete(&meta, writer)?;
         }
-        Ok((received, done))
+        Ok(SnapshotDone::Written { meta, received, done })
     }
 
     /// Makes a snapshot durable, after its last chunk.
-    fn complete(&mut self, meta: &SnapshotMeta, incoming: Incoming<D>) -> Result<(), SaveError> {
+    fn complete(
+        &mut self,
+        meta: &SnapshotMeta,
+        incoming: Incoming<D>,
+    ) -> Result<(), SnapshotFailure> {
         if let Some(Converted { sidecar, checkpoint }) = incoming.finish()? {
             self.write_checkpoint(meta, &sidecar, checkpoint, SnapshotWriter::sync_rarely)?;
         }
         Ok(())
     }
 
-    /// Removes the snapshots before `keep`. If this fails, the next call tries again.
-    pub fn remove_older(&mut self, keep: Position) -> io::Result<()> {
-        self.release_checkpoints(|last| last < keep);
-        self.store.remove_older(self.group, keep)
-    }
-
-    /// Removes the copy. If this fails, the next copy or the next start removes it.
-    pub fn remove_copy(&mut self) -> io::Result<()> {
-        self.streamed = None;
-        self.store.remove_copies(self.group)
+    fn discard(&mut self, unused: Unused) -> io::Result<()> {
+        match unused {
+            Unused::Before(keep) => {
+                self.release_checkpoints(|last| last < keep);
+                self.store.remove_older(self.group, keep)
+            }
+            Unused::Copy => {
+                self.streamed = None;
+                self.store.remove_copies(self.group)
+            }
+            Unused::OpenFiles => {
+                self.sending.clear();
+                Ok(())
+            }
+        }
     }
 }
 
 fn write_file<D: Disk>(
     writer: Result<SnapshotWriter<D>, SnapshotError>,
-    meta: &SnapshotMeta,
     sidecar: &[u8],
     frozen: &mut dyn Snapshot,
-) -> Result<SnapshotMeta, String> {
-    let result = writer.map_err(Into::into).and_then(|it| write_snapshot(it, sidecar, frozen));
-    result.map(|()| meta.clone()).map_err(|error| error.to_string())
-}
-
-fn write_snapshot<D: Disk>(
-    mut writer: SnapshotWriter<D>,
-    sidecar: &[u8],
-    frozen: &mut dyn Snapshot,
-) -> Result<(), SaveError> {
+) -> Result<(), SnapshotFailure> {
+    let mut writer = writer?;
     match write_state(&mut writer, sidecar, frozen) {
         Ok(()) => Ok(writer.finish()?),
         Err(error) => {
@@ -393,7 +388,7 @@ fn write_state<D: Disk>(
     writer: &mut SnapshotWriter<D>,
     sidecar: &[u8],
     frozen: &mut dyn Snapshot,
-) -> Result<(), SaveError> {
+) -> Result<(), SnapshotFailure> {
     writer.write_chunk(&(sidecar.len() as u64).to_le_bytes())?;
     writer.write_chunk(sidecar)?;
     let mut piece = Vec::with_capacity(PIECE_BYTES);

@@ -3,7 +3,7 @@
 use crate::port::SnapshotChunk;
 use bytes::Bytes;
 use driftless_log::SnapshotMeta;
-use driftless_machine::Forkable;
+use driftless_machine::internal::Forkable;
 use driftless_raft::NodeId;
 use std::collections::BTreeMap;
 use std::io;

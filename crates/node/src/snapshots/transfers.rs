@@ -1,8 +1,9 @@
 //! The snapshots that this member sends and receives (Figure 13, chunk by chunk).
 
+use super::Snapshots;
+use super::reception::Reception;
 use super::window::{WINDOW_BYTES_MAX, Window};
-use super::{Reception, Saving, Snapshots};
-use crate::port::SnapshotChunk;
+use crate::port::{Keeping, SnapshotChunk};
 use driftless_raft::{Index, NodeId, Position, Term, Time};
 use std::collections::VecDeque;
 
@@ -71,18 +72,41 @@ impl Snapshots {
 
     /// Whether a snapshot that covers `least` can be sent now.
     pub(crate) fn can_send(&self, least: Index) -> bool {
-        match &self.copies {
-            Some(copies) => copies.copy_covers(least),
-            None => self.to_send().is_some_and(|newest| newest.last.index >= least),
+        if self.keeping == Keeping::WholeFiles {
+            self.to_send().is_some_and(|newest| newest.last.index >= least)
+        } else {
+            self.copy.covers(least)
         }
+    }
+
+    /// Whether a copy needs no disk, and the state is there for it.
+    pub(crate) fn can_stream(&self) -> bool {
+        self.keeping == Keeping::ValueFile && !self.loads.is_pending()
+    }
+
+    /// The file that was being sent is damaged or missing. Returns whether this is new.
+    pub(crate) fn lose_sent_file(&mut self) -> bool {
+        if self.keeping == Keeping::WholeFiles { self.lose_newest() } else { self.copy.lose() }
+    }
+
+    /// Returns whether to remove the copy now.
+    pub(crate) fn take_removal(&mut self, now: Time) -> bool {
+        // The copy of a value file keeps compacted data alive, so only a transfer that advances keeps that copy.
+        if self.is_sending() && self.keeping == Keeping::SyncedDisk {
+            self.copy.mark_used(now);
+        }
+        self.copy.take_removal(now)
     }
 
     /// Begins a transfer. If no snapshot is recent enough, it waits for the next one.
     pub(crate) fn begin_sending(&mut self, now: Time, request: SnapshotRequest) {
         let waits = !self.can_send(request.least);
         if waits {
-            self.wanted = !matches!(self.saving, Some(Saving::Snapshot | Saving::Copy));
+            let saves_whole_state = self.is_saving() && self.keeping == Keeping::WholeFiles
+                || self.is_opening_transfer();
+            self.requests.by_follower = !saves_whole_state;
         }
+
         let window = Window::new(request.resume.filter(|_| !waits).unwrap_or_default());
         let sending = Sending { request, last_ack: now, waits, received: 0, window };
         self.sending.insert(request.to, sending);
@@ -113,16 +137,18 @@ impl Snapshots {
 
     pub(crate) fn end_waiting(&mut self, now: Time, to: NodeId) {
         if let Some(sending) = self.sending.get_mut(&to) {
-            (sending.waits, sending.last_ack) = (false, now);
+            sending.waits = false;
+            sending.last_ack = now;
         }
     }
 
     /// `from` has `received` bytes. Returns whether it had more before.
     pub(crate) fn record_ack(&mut self, now: Time, from: NodeId, received: u64) -> bool {
         let Some(sending) = self.sending.get_mut(&from) else { return false };
-        self.copies.iter_mut().for_each(|copies| copies.record_ack(now, from, received));
+        self.copy.record_ack(now, from, received);
         let has_discarded = received < sending.received;
-        (sending.last_ack, sending.received) = (now, received);
+        sending.last_ack = now;
+        sending.received = received;
         has_discarded
     }
 
@@ -148,6 +174,7 @@ impl Snapshots {
             self.refuse_chunk(sender, chunk.meta.last);
             return false;
         }
+
         let none = Writing { sender, chunks: VecDeque::new(), bytes: 0, has_last_chunk: false };
         let writing = self.writing.get_or_insert(none);
         writing.chunks.push_back(chunk.bytes.len() as u64);
@@ -158,14 +185,14 @@ impl Snapshots {
 
     /// A chunk was written. The transfer has stalled unless another one follows before `until`.
     pub(crate) fn chunk_written(&mut self, until: Time, is_last: bool) {
-        if self.has_checkpoint_files() {
+        if self.keeping == Keeping::ValueFile {
             self.reception.chunk_written(until, is_last);
         }
     }
 
     /// A chunk could not be written. A conversion is not tried again before `until`.
     pub(crate) fn chunk_failed(&mut self, until: Time) {
-        if self.has_checkpoint_files() {
+        if self.keeping == Keeping::ValueFile {
             self.reception = Reception::Failed { until };
         }
     }

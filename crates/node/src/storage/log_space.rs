@@ -16,6 +16,7 @@
 
 use crate::envelope::Envelope;
 use crate::port::LogJob;
+use crate::port::machine::FreesSpace;
 use bytes::Bytes;
 use driftless_codec::{Entry, EntryKind};
 use driftless_log::{Record, Room};
@@ -42,9 +43,6 @@ const HAS_SPACE_AFTER_US: u64 = 10_000_000;
 /// A follower that discarded entries is considered to lag for this long. The leader sends the
 /// entries again.
 const LAGS_US: u64 = 5_000_000;
-
-/// Returns whether a command frees space.
-pub type FreesSpace = fn(&Bytes) -> bool;
 
 /// The full disks, as far as one member knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

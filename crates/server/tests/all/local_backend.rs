@@ -236,8 +236,7 @@ impl LocalBackend {
     pub fn apply_now(&self, commands: &[Command]) {
         let commands: Vec<Bytes> = commands.iter().map(Command::encode).collect();
         let through = AppliedPosition { term: 1, index: 1 };
-        let batch =
-            Batch { through, commands: &commands, sidecar: &|_| unreachable!("there is no disk") };
+        let batch = Batch { through, ..Batch::new(&commands) };
         self.store.lock().unwrap().apply(&batch);
     }
 
@@ -257,8 +256,8 @@ impl LocalBackend {
             false
         });
         let through = AppliedPosition { term: position.term.0, index: position.index.0 };
-        let batch =
-            Batch { through, commands: &[command], sidecar: &|_| unreachable!("there is no disk") };
+        let commands = [command];
+        let batch = Batch { through, ..Batch::new(&commands) };
         let reply = self.store.lock().unwrap().apply(&batch).remove(0);
         Applied { position, reply }
     }

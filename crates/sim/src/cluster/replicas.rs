@@ -5,11 +5,11 @@ use crate::cluster::Cluster;
 use crate::cluster::running::{Program, Running};
 use crate::engine::clock::WorldTime;
 use crate::engine::network::{Process, Replica};
-use crate::erased::{AnyMachine, AnyReader};
+use crate::erased::AnyReader;
 use crate::invariants::InvariantChecker;
 use crate::property::Breach;
+use driftless_node::Machine;
 use driftless_node::Node;
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, NodeId, Role};
 
 impl Cluster<'_> {
@@ -71,8 +71,10 @@ impl Cluster<'_> {
     /// The reader of a running replica's state machine.
     pub(crate) fn reader(&self, replica: Replica) -> AnyReader {
         match &self.process_of(replica).expect("the replica is running").program {
-            Program::Single(single) => single.machine.reader(),
-            Program::Host(host) => host.members[&replica.group].machine.lock().machine.reader(),
+            Program::Single(single) => AnyReader::of(single.machine.as_ref()),
+            Program::Host(host) => {
+                AnyReader::of(host.members[&replica.group].machine.lock().machine.as_ref())
+            }
         }
     }
 
@@ -80,11 +82,13 @@ impl Cluster<'_> {
     pub(crate) fn with_machine<T>(
         &mut self,
         replica: Replica,
-        work: impl FnOnce(&mut AnyMachine) -> T,
+        work: impl FnOnce(&mut dyn Machine) -> T,
     ) -> T {
         match &mut self.running(replica.process).program {
-            Program::Single(single) => work(&mut single.machine),
-            Program::Host(host) => work(&mut host.members[&replica.group].machine.lock().machine),
+            Program::Single(single) => work(single.machine.as_mut()),
+            Program::Host(host) => {
+                work(host.members[&replica.group].machine.lock().machine.as_mut())
+            }
         }
     }
 

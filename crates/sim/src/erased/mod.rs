@@ -8,7 +8,7 @@ mod remote_app;
 mod workload;
 mod workloads;
 
-pub(crate) use machine::{AnyMachine, AnyReader};
+pub(crate) use machine::{AnyReader, downcast};
 pub(crate) use remote_app::RemoteApp;
 pub(crate) use workload::{AnyHistory, AnyWorkload, InputId, OutputId, erase_workload};
 pub(crate) use workloads::{GroupWorkload, Workloads};

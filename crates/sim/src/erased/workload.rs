@@ -1,13 +1,14 @@
 //! A workload without its type. It keeps the inputs and outputs of its model, and clients refer to them by number.
 
 use crate::application::Host;
-use crate::erased::machine::{AnyMachine, AnyReader};
+use crate::erased::machine::{AnyReader, downcast};
 use crate::history::{History, Outcome};
 use crate::linearizable::{Model, Verdict, check};
 use crate::property::{Breach, Check, Property};
 use crate::random::Random;
 use crate::workload::{Ask, HistoryOf, Request, Workload};
 use bytes::Bytes;
+use driftless_node::Machine;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
@@ -25,8 +26,8 @@ pub(crate) type AnyHistory = History<InputId, OutputId>;
 
 /// A workload of any type. [`Workload`] describes the methods of the same names.
 pub(crate) trait AnyWorkload {
-    fn machine(&mut self, member: NodeId) -> AnyMachine;
-    fn use_disk(&mut self, machine: &mut AnyMachine, disk: &MemoryDisk);
+    fn machine(&mut self, member: NodeId) -> Box<dyn Machine>;
+    fn use_disk(&mut self, machine: &mut dyn Machine, disk: &MemoryDisk);
     fn process_ends(&mut self, member: NodeId, loses_power: bool);
     fn disk_lost(&mut self, member: NodeId);
     fn next(&mut self, random: &mut Random) -> Request<InputId>;
@@ -35,7 +36,7 @@ pub(crate) trait AnyWorkload {
     fn application_interval_us(&self) -> Option<u64>;
     fn run_application(&mut self, host: Host<'_, AnyReader>) -> Result<Vec<(u64, Ask)>, String>;
     fn last_reads(&mut self) -> Vec<InputId>;
-    fn digest(&self, machine: &mut AnyMachine) -> u64;
+    fn digest(&self, machine: &mut dyn Machine) -> u64;
     fn examine(&self, reader: &AnyReader) -> Result<(), String>;
 
     /// The history must pass [`Workload::examine_history`], and be linearizable.
@@ -86,12 +87,12 @@ impl<M: StateMachine, W: Workload<M>> Numbered<M, W> {
 }
 
 impl<M: StateMachine, W: Workload<M>> AnyWorkload for Numbered<M, W> {
-    fn machine(&mut self, member: NodeId) -> AnyMachine {
-        AnyMachine::new(self.workload.machine(member))
+    fn machine(&mut self, member: NodeId) -> Box<dyn Machine> {
+        Box::new(self.workload.machine(member))
     }
 
-    fn use_disk(&mut self, machine: &mut AnyMachine, disk: &MemoryDisk) {
-        self.workload.use_disk(machine.downcast(), disk);
+    fn use_disk(&mut self, machine: &mut dyn Machine, disk: &MemoryDisk) {
+        self.workload.use_disk(downcast(machine), disk);
     }
 
     fn process_ends(&mut self, member: NodeId, loses_power: bool) {
@@ -132,8 +133,8 @@ impl<M: StateMachine, W: Workload<M>> AnyWorkload for Numbered<M, W> {
         self.workload.last_reads().into_iter().map(|input| self.add_input(input)).collect()
     }
 
-    fn digest(&self, machine: &mut AnyMachine) -> u64 {
-        self.workload.digest(machine.downcast())
+    fn digest(&self, machine: &mut dyn Machine) -> u64 {
+        self.workload.digest(downcast(machine))
     }
 
     fn examine(&self, reader: &AnyReader) -> Result<(), String> {

@@ -4,15 +4,15 @@ use crate::cluster::Cluster;
 use crate::cluster::changed_programs::ChangedPrograms;
 use crate::engine::event::{FaultEnd, FaultEvent, Phase};
 use crate::engine::network::Replica;
-use crate::erased::AnyMachine;
 use crate::random::Random;
 use crate::system::System;
+use driftless_node::Machine;
 
 /// The time that a graceful stop may take.
 const STOP_US: u64 = 1_000_000;
 
 /// Changes a state machine behind its member's back.
-pub(crate) type Spoil<'a> = Box<dyn FnMut(&mut AnyMachine, u64) + 'a>;
+pub(crate) type Spoil<'a> = Box<dyn FnMut(&mut dyn Machine, u64) + 'a>;
 
 /// The faults of a simulation in which members compare their states.
 pub(super) struct Divergence<'a> {

@@ -7,12 +7,12 @@ use crate::property::{Breach, Check, Property, ensure};
 use crate::random::hash_bytes;
 use bytes::Bytes;
 use driftless_host::{BackupFile, Files, Metadata, restore};
+use driftless_node::Machine;
 use driftless_node::codec::EntryKind;
 use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Identity, Log, Opened, Options, Recovered, SnapshotStore};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Index, NodeId};
-use driftless_node::{PortableEntry, Replay, SnapshotDone, SnapshotPort};
+use driftless_node::{PortableEntry, Replay, SnapshotPort};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io::Cursor;
@@ -46,7 +46,7 @@ pub(super) fn check_restore(
                 .iter()
                 .find(|stored| stored.group == placement.slot.in_log())
                 .ok_or_else(|| failed("a member is missing"))?;
-            let sidecar = load(&disk, stored, &mut workloads.of(group).machine(NEW_HOSTS[1]))?;
+            let sidecar = load(&disk, stored, workloads.of(group).machine(NEW_HOSTS[1]).as_mut())?;
             let commands = commands_in(&log, stored, &sidecar)?;
             // A restored snapshot has the index after that of its original.
             let in_snapshot = match stored.trail.base().index {
@@ -108,19 +108,12 @@ fn restore_with_faults(
 }
 
 /// Loads the snapshot of a member, if it has one, and returns its sidecar.
-fn load(
-    disk: &MemoryDisk,
-    stored: &Recovered,
-    machine: &mut impl StateMachine,
-) -> Result<Bytes, Breach> {
+fn load(disk: &MemoryDisk, stored: &Recovered, machine: &mut dyn Machine) -> Result<Bytes, Breach> {
     let Some(meta) = stored.snapshot.as_ref().filter(|meta| meta.last.index > Index(0)) else {
         return Ok(Bytes::new());
     };
-    match SnapshotPort::new(SnapshotStore::opened(disk.clone()), stored.group).load(meta, machine) {
-        SnapshotDone::Loaded { result: Ok(Some(sidecar)) } => Ok(sidecar),
-        SnapshotDone::Loaded { result: Err(error) } => Err(failed(error)),
-        _ => Err(failed("a snapshot is missing")),
-    }
+    let mut port = SnapshotPort::new(SnapshotStore::opened(disk.clone()), stored.group);
+    port.load(meta, machine).map_err(|failure| failed(failure.to_string()))
 }
 
 /// The hashes of the commands that a member applies after its snapshot.

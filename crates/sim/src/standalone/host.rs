@@ -4,7 +4,7 @@ use super::opaque::Opaque;
 use super::{Launch, Standalone, failed};
 use crate::property::Breach;
 use driftless_host::{
-    Files, HostAction, HostCore, HostEvent, LogPort, LogTask, METADATA_GROUP, Settings, erased,
+    Files, HostAction, HostCore, HostEvent, LogPort, LogTask, METADATA_GROUP, Settings,
 };
 use driftless_node::Node;
 use driftless_node::log::Log;
@@ -31,7 +31,7 @@ impl StandaloneHost {
             LogPort::new(Log::open(files.for_log(), None, launch.log_options).map_err(failed)?);
         let settings = Settings {
             options: launch.options,
-            factory: Arc::new(|_, _| Some(erased(Opaque::default()))),
+            factory: Arc::new(|_, _| Some(Box::new(Opaque::default()))),
             machines: Vec::new(),
             problem: Arc::new(|| None),
             client_address: String::new(),

@@ -10,7 +10,7 @@ use driftless_node::log::memory::MemoryDisk;
 use driftless_node::log::{Log, Opened};
 use driftless_node::machine::Durable;
 use driftless_node::raft::{Moment, Time};
-use driftless_node::{Action, Event, LogJob, Node, apply_inline, run_log_jobs};
+use driftless_node::{Action, Event, LogJob, Node, run_log_jobs};
 use std::collections::VecDeque;
 
 pub(crate) struct StandaloneMember {
@@ -62,7 +62,7 @@ impl StandaloneMember {
                 return None;
             }
             Action::Apply(job) => {
-                self.events.push(apply_inline(&self.node, &mut Opaque::default(), &job));
+                self.events.push(Event::Applied(job.run(&mut Opaque::default())));
                 return None;
             }
             Action::Snapshot(_) => unreachable!("the log is too short for a snapshot"),

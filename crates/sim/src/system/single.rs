@@ -1,10 +1,10 @@
 //! Passes events to the node of a single member, and executes its actions.
 
-use crate::cluster::single::step::has_changed_machine;
 use crate::engine::event::{Input, SimEvent, SingleWork, ToProcess};
 use crate::engine::network::Process;
 use crate::property::Check;
 use crate::system::{APPLY_RETRY_US, System};
+use driftless_node::SnapshotDone;
 use driftless_node::{Action, Event, StopReason};
 
 impl System<'_> {
@@ -55,7 +55,8 @@ impl System<'_> {
     }
 
     fn handle(&mut self, process: Process, event: Event) -> Check {
-        let wakes_port = has_changed_machine(&event);
+        let wakes_port =
+            matches!(event, Event::Applied(_) | Event::Snapshot(SnapshotDone::Loaded { .. }));
         let actions = self.cluster.step_node(process, event);
         if wakes_port {
             let replica = self.cluster.main_replica(process);

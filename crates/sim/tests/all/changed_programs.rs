@@ -2,9 +2,7 @@
 
 use crate::support::{Clients, Machine};
 use bytes::Bytes;
-use driftless_sim::node::machine::{
-    Batch, Durable, ReplyDigest, RestoreError, Snapshot, StateMachine,
-};
+use driftless_sim::node::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless_sim::node::raft::NodeId;
 use driftless_sim::random::Random;
 use driftless_sim::register::{Access, Registers, Seen};
@@ -20,7 +18,6 @@ use std::sync::Mutex;
 struct Tainted {
     registers: Machine,
     taint: u64,
-    replies: usize,
 }
 
 impl StateMachine for Tainted {
@@ -31,12 +28,11 @@ impl StateMachine for Tainted {
     }
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
-        self.replies = batch.commands.len();
         self.registers.apply(batch)
     }
 
-    fn reply_digests(&self, out: &mut Vec<ReplyDigest>) {
-        out.extend((0..self.replies).map(|command| ReplyDigest { command, digest: self.taint }));
+    fn reply_digest(&self, _: &Bytes) -> Option<u64> {
+        Some(self.taint)
     }
 
     fn reader(&self) -> Machine {
@@ -72,7 +68,7 @@ impl Workload<Tainted> for TaintedClients {
     }
 
     fn machine(&mut self, member: NodeId) -> Tainted {
-        Tainted { registers: self.0.machine(member), taint: 0, replies: 0 }
+        Tainted { registers: self.0.machine(member), taint: 0 }
     }
 
     fn next(&mut self, random: &mut Random) -> Request<Access<usize, u64>> {

@@ -7,7 +7,7 @@ pub(crate) mod database;
 mod stored_rows;
 
 use crate::agenda::Agenda;
-use crate::backend::{Purpose, Store, Work};
+use crate::backend::{Purpose, Store};
 use crate::backend_types::Outcome;
 use crate::context::Context;
 use crate::encoding::fingerprint;
@@ -16,7 +16,9 @@ use crate::rows::Key;
 use crate::state::State;
 use crate::stored::needs_newer_program;
 use database::{Behaviour, Conditions, Database, Syncer};
-use driftless_machine::{Durable, ExportedState, Failure, Snapshot, SyncJob};
+use driftless_machine::Batch;
+use driftless_machine::internal::ExportedState;
+use driftless_machine::{Durable, Failure, Snapshot, SyncJob};
 use driftless_node::codec::Version;
 use std::io::{self, Read};
 use std::path::Path;
@@ -158,10 +160,10 @@ impl<A: Database> Store<A> for InDatabase<A> {
     fn apply(
         &mut self,
         replica: &mut Replica<A>,
-        work: Work<'_>,
+        batch: &Batch<'_>,
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure> {
-        while let Err(Failure { command, why }) = apply_once(replica, &work, output) {
+        while let Err(Failure { command, why }) = apply_once(replica, batch, output) {
             replica.app.abort(why).map_err(|why| Failure { command, why })?;
             load(replica).map_err(of_batch)?;
         }
@@ -198,20 +200,23 @@ impl<A: Database> Store<A> for InDatabase<A> {
 
 fn apply_once<A: Database>(
     replica: &mut Replica<A>,
-    Work { batch, version, protocol, ticks, .. }: &Work<'_>,
+    batch: &Batch<'_>,
     output: &mut Output<'_, A>,
 ) -> Result<(), Failure> {
     output.begin_transaction();
-    let behaviour =
-        if *protocol >= Version::RELEASE_0_3 { Behaviour::Release03 } else { Behaviour::Release02 };
+    let behaviour = if Version(batch.context.protocol) >= Version::RELEASE_0_3 {
+        Behaviour::Release03
+    } else {
+        Behaviour::Release02
+    };
     replica.app.begin(behaviour).map_err(of_batch)?;
 
     // An agreement begins a batch, so all members migrate at the same entry.
-    replica.version = replica.version.max(*version);
+    replica.version = replica.version.max(batch.context.version);
     if replica.has_begun {
         migrate(replica).map_err(of_batch)?;
     }
-    replica.apply::<InDatabase<A>>(*version, ticks, batch.commands, output)?;
+    replica.apply::<InDatabase<A>>(batch, output)?;
 
     let durable = Durable { position: batch.through, sidecar: (batch.sidecar)(&output.replies) };
     save(replica, &durable).map_err(of_batch)?;

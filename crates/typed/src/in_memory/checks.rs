@@ -4,9 +4,8 @@
 use crate::app::App;
 use crate::encoding::fingerprint;
 use crate::panics::catching;
-use crate::replica::{Execute, Output, Replica, Ticks};
-use bytes::Bytes;
-use driftless_machine::Failure;
+use crate::replica::{Execute, Output, Replica};
+use driftless_machine::{Batch, Failure};
 
 /// A state of N times this size is compared and decoded again every N commands, so that a large state
 /// does not make a test slow.
@@ -26,15 +25,15 @@ impl<A: App> Checks<A> {
     pub(crate) fn check<E: Execute<A>>(
         &mut self,
         replica: &Replica<A>,
-        (version, ticks, commands): (u32, &Ticks, &[Bytes]),
+        batch: &Batch<'_>,
         hash: Option<u64>,
     ) -> Result<(), Failure> {
-        self.commands_left = self.commands_left.saturating_sub(commands.len().max(1));
+        self.commands_left = self.commands_left.saturating_sub(batch.commands.len().max(1));
         let is_due = self.commands_left == 0 && replica.has_begun;
         if let Some(copy) = &mut self.copy {
-            let mut output = Output::new(commands.len(), true);
+            let mut output = Output::new(batch.commands.len(), true);
             let state = |it: &Replica<A>| catching(|| fingerprint(&it.compared()));
-            let what = match copy.apply::<E>(version, ticks, commands, &mut output) {
+            let what = match copy.apply::<E>(batch, &mut output) {
                 Err(_) => Some("panics"),
                 Ok(()) if output.hash != hash => Some("gives another reply or event"),
                 Ok(()) if is_due && state(copy) != state(replica) => Some("reaches another state"),

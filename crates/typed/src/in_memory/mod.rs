@@ -5,7 +5,7 @@ mod frozen;
 mod snapshots;
 
 use crate::app::App;
-use crate::backend::{Backend, Purpose, Store, TestDisk, Work};
+use crate::backend::{Backend, Purpose, Store, TestDisk};
 use crate::backend_types::Outcome;
 use crate::context::Context;
 use crate::encoding::{encode_checked, fingerprint, summarize};
@@ -14,6 +14,7 @@ use crate::replica::{Execute, Output, Replica};
 use crate::state::State;
 use crate::stored::{Stored, decode};
 use checks::Checks;
+use driftless_machine::Batch;
 use driftless_machine::{Failure, Snapshot};
 use frozen::{Freeze, MakeCopy};
 use snapshots::unstorable;
@@ -88,21 +89,23 @@ impl<A: App> Store<A> for InMemory<A> {
     fn apply(
         &mut self,
         replica: &mut Replica<A>,
-        work: Work<'_>,
+        batch: &Batch<'_>,
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure> {
-        let Work { batch, version, mut ticks, has_checks, .. } = work;
-        replica.apply::<Self>(version, &ticks, batch.commands, output)?;
-        if !has_checks {
-            return Ok(());
-        }
+        replica.apply::<Self>(batch, output)?;
+        let Some(checks) = &mut self.checks else { return Ok(()) };
 
-        let applied = &batch.commands[..output.replies.len()];
-        if applied.len() < batch.commands.len() {
-            ticks.later.retain(|(commands_before, _)| *commands_before < applied.len());
+        // The batch may have ended early.
+        let commands = &batch.commands[..output.replies.len()];
+        let mut context = batch.context.clone();
+        if commands.len() < batch.commands.len() {
+            context.later_ticks.retain(|(commands_before, _)| *commands_before < commands.len());
         }
-        let checks = self.checks.get_or_insert_with(|| Box::new(Checks::new()));
-        checks.check::<Self>(replica, (version, &ticks, applied), output.hash)
+        checks.check::<Self>(replica, &Batch { commands, context: &context, ..*batch }, output.hash)
+    }
+
+    fn enable_checks(&mut self) {
+        self.checks = Some(Box::new(Checks::new()));
     }
 
     fn freeze(&mut self, state: &Arc<State<A>>, purpose: Purpose) -> Box<dyn Snapshot> {
@@ -117,7 +120,9 @@ impl<A: App> Store<A> for InMemory<A> {
         snapshot.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
         self.release_state();
         let replica = Replica::decode(&bytes)?;
-        self.checks = None;
+        if self.checks.is_some() {
+            self.enable_checks();
+        }
         state.facts.lock().bytes = bytes.len();
         // The old state is freed without the lock.
         let _old = std::mem::replace(&mut *state.write(), Ok(replica));

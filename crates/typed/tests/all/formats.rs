@@ -1,7 +1,10 @@
 //! The bytes in logs and snapshots, and programs of different versions that read them.
 
+use crate::support::initial_command;
 use crate::support::{admitted, apply, digest, entry, read, tick};
+use crate::support::{after, apply_in};
 use bytes::Bytes;
+use driftless_machine::BatchContext;
 use driftless_machine::StateMachine;
 use driftless_typed::{
     App, CallError, ClientAddress, Context, Entry, Origin, Typed, decode_tolerantly,
@@ -47,12 +50,11 @@ fn escaped(bytes: &[u8]) -> String {
 #[test]
 fn entries_and_snapshots_have_their_format() {
     let mut member = Typed::<One>::new();
-    member.use_version(1);
-    member.use_tick(tick(3));
+    let context = BatchContext { version: 1, ..after(tick(3)) };
     let open =
         Entry::Open { timeout_us: 1_000_000, sessions_max: 2, makes_room: false, is_plain: false }
             .encode();
-    let opened = apply(&mut member, std::slice::from_ref(&open)).remove(0);
+    let opened = apply_in(&mut member, &context, std::slice::from_ref(&open)).remove(0);
     let session = decode_tolerantly(&value_in(&opened).unwrap()).unwrap();
     let origin = Origin { session, sequence: 2, done_below: 1 };
     let request = admitted::<One>(b"\x81\xa2by\x05", Some(origin)).unwrap();
@@ -66,7 +68,7 @@ fn entries_and_snapshots_have_their_format() {
     let replacing =
         Entry::Open { timeout_us: 1_000_000, sessions_max: 2, makes_room: true, is_plain: false };
     let mut new = Typed::<One>::new();
-    let (begin, empty) = (new.initial_command().unwrap(), read(new.snapshot()).unwrap());
+    let (begin, empty) = (initial_command(&new).unwrap(), read(new.snapshot()).unwrap());
     lines.extend([escaped(&replacing.encode()), escaped(&begin), escaped(&empty)]);
     assert_eq!(lines.join("\n") + "\n", include_str!("formats.txt"));
 }
@@ -74,8 +76,7 @@ fn entries_and_snapshots_have_their_format() {
 /// Why program `R` stops on a command of `W`, and on its snapshot at the agreed version.
 fn failures<W: App<Command: Default>, R: App>(agreed: u32) -> [String; 2] {
     let (mut writer, command) = (Typed::<W>::new(), [entry::<W>(&Default::default())]);
-    writer.use_version(agreed);
-    apply(&mut writer, &command);
+    apply_in(&mut writer, &BatchContext { version: agreed, ..BatchContext::default() }, &command);
     let [mut applying, mut restoring] = [(); 2].map(|()| Typed::<R>::new());
     apply(&mut applying, &command);
     let _ = restoring.restore(&mut &*read(writer.snapshot()).unwrap());

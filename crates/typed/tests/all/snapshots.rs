@@ -1,7 +1,10 @@
 //! Snapshots, the comparison of states, and the checks of tests.
 #![expect(clippy::disallowed_types, reason = "applications have hash maps")]
 
+use crate::support::initial_command;
+use crate::support::{after, apply_in};
 use crate::support::{apply, digest, entry, read, tick};
+use driftless_machine::Batch;
 use driftless_machine::StateMachine;
 use driftless_typed::{App, Context, Typed, reply_in, value_in};
 use serde::{Deserialize, Serialize};
@@ -54,7 +57,7 @@ impl App for Sets {
 
 fn checked<A: App>() -> Typed<A> {
     let mut machine = Typed::new();
-    machine.enable_checks();
+    driftless_node::Machine::enable_checks(&mut machine);
     machine
 }
 
@@ -79,10 +82,8 @@ fn a_snapshot_has_the_state_at_which_it_was_frozen() {
             let add = |_| entry::<Sets>(&Command::Add(random.u8(..)));
             let commands: Vec<_> =
                 (0..if seed < 28 { seed % 7 } else { 100 + seed }).map(add).collect();
-            member.use_tick(tick);
-            apply(&mut member, &commands);
-            other.use_tick(tick);
-            apply(&mut other, &[]);
+            apply_in(&mut member, &after(tick), &commands);
+            apply_in(&mut other, &after(tick), &[]);
             commands.chunks(1).for_each(|command| drop(apply(&mut other, command)));
             assert_eq!(member.next_timer(), other.next_timer());
             match random.u8(0..12) {
@@ -299,13 +300,13 @@ impl<const LEFT: u64> App for Stock<LEFT> {
 fn only_the_first_initial_state_counts_also_after_a_snapshot() {
     let (mut two, mut hundred) = (Typed::<Stock<2>>::new(), Typed::<Stock<100>>::new());
     assert_eq!(digest(&mut two), digest(&mut hundred), "neither has the state of a cluster yet");
-    let log = [two.initial_command().unwrap(), hundred.initial_command().unwrap()];
+    let log = [initial_command(&two).unwrap(), initial_command(&hundred).unwrap()];
     let log = [&log[..], &[entry::<Stock<2>>(&())]].concat();
     for restored_at in 0..log.len() {
         let (mut before, mut after) = (Typed::<Stock<100>>::new(), Typed::<Stock<7>>::new());
         apply(&mut before, &log[..restored_at]);
         after.restore(&mut &*read(before.snapshot()).unwrap()).unwrap();
-        assert_eq!(after.initial_command().is_some(), restored_at == 0);
+        assert_eq!(initial_command(&after).is_some(), restored_at == 0);
         apply(&mut after, &log[restored_at..]);
         assert_eq!(after.reader().read(|stock| stock.0), Ok(1));
     }
@@ -328,10 +329,9 @@ fn the_digest_of_a_reply_follows_its_values_and_not_their_order() {
     let digest_of = |rows: &[(&str, u64)]| {
         let rows = rows.iter().map(|(text, number)| ((*text).to_owned(), *number)).collect();
         let mut machine = Typed::<Echo>::new();
-        let initial = machine.initial_command().unwrap();
-        apply(&mut machine, &[initial, entry::<Echo>(&rows)]);
-        let mut digests = Vec::new();
-        machine.reply_digests(&mut digests);
+        let initial = initial_command(&machine).unwrap();
+        let commands = [initial, entry::<Echo>(&rows)];
+        let digests = driftless_node::Machine::apply(&mut machine, &Batch::new(&commands)).digests;
         let [only] = digests[..] else { panic!("only `apply` has digests: {digests:?}") };
         assert_eq!(only.command, 1);
         only.digest

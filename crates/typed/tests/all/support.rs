@@ -1,7 +1,8 @@
 //! Drives a typed machine as a member does.
 
 use bytes::Bytes;
-use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine, Tick};
+use driftless_machine::BatchContext;
+use driftless_machine::{Batch, Snapshot, StateMachine, Tick};
 use driftless_node::codec::{Version, Versions};
 use driftless_typed::{App, CallError, Origin, admit, encode_request};
 use std::io;
@@ -19,8 +20,24 @@ pub(crate) fn admitted<A: App>(command: &[u8], origin: Option<Origin>) -> Result
 }
 
 pub(crate) fn apply(machine: &mut impl StateMachine, commands: &[Bytes]) -> Vec<Bytes> {
-    let through = AppliedPosition::default();
-    machine.apply(&Batch { through, commands, sidecar: &|_| Bytes::new() })
+    machine.apply(&Batch::new(commands))
+}
+
+pub(crate) fn apply_in(
+    machine: &mut impl StateMachine,
+    context: &BatchContext,
+    commands: &[Bytes],
+) -> Vec<Bytes> {
+    machine.apply(&Batch { context, ..Batch::new(commands) })
+}
+
+/// The context of a batch that begins with `tick`.
+pub(crate) fn after(tick: Tick) -> BatchContext {
+    BatchContext { tick: Some(tick), ..BatchContext::default() }
+}
+
+pub(crate) fn initial_command(machine: &impl StateMachine) -> Option<Bytes> {
+    driftless_node::Machine::condition(machine).initial_command
 }
 
 pub(crate) fn tick(passed_ms: u64) -> Tick {

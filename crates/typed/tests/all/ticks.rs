@@ -1,7 +1,9 @@
 //! Batches with several ticks.
 
+use crate::support::{after, apply_in};
 use crate::support::{apply, digest, entry, tick};
 use bytes::Bytes;
+use driftless_machine::BatchContext;
 use driftless_machine::{StateMachine, Tick};
 use driftless_typed::{App, Context, Typed};
 use fastrand::Rng;
@@ -39,13 +41,15 @@ fn apply_with_ticks(
     machine: &mut Typed<Diary>,
     commands: &[Bytes],
     ticks: &[(usize, Tick)],
+    reply_bytes_max: usize,
 ) -> Vec<Bytes> {
     let mut replies = Vec::new();
     loop {
         let done = replies.len();
         let rest = ticks.iter().filter(|(before, _)| *before >= done);
-        machine.use_later_ticks(rest.map(|(before, tick)| (before - done, *tick)).collect());
-        replies.extend(apply(machine, &commands[done..]));
+        let later_ticks = rest.map(|(before, tick)| (before - done, *tick)).collect();
+        let context = BatchContext { later_ticks, reply_bytes_max, ..BatchContext::default() };
+        replies.extend(apply_in(machine, &context, &commands[done..]));
         assert_eq!(machine.failure(), None);
         if replies.len() == commands.len() {
             return replies;
@@ -58,8 +62,8 @@ fn commands_and_timers_see_the_same_times_however_the_log_is_cut_into_batches() 
     for seed in 0..300 {
         let mut random = Rng::with_seed(seed);
         let (mut one_by_one, mut batched) = (Typed::<Diary>::new(), Typed::<Diary>::new());
-        batched.enable_checks();
-        batched.use_reply_limit(random.usize(1..200));
+        driftless_node::Machine::enable_checks(&mut batched);
+        let reply_bytes_max = random.usize(1..200);
 
         for _ in 0..4 {
             let (mut commands, mut ticks, mut expected) = (Vec::new(), Vec::new(), Vec::new());
@@ -67,15 +71,18 @@ fn commands_and_timers_see_the_same_times_however_the_log_is_cut_into_batches() 
                 if random.bool() {
                     let tick = Tick { random: random.u64(..), ..tick(random.u64(..5)) };
                     ticks.push((commands.len(), tick));
-                    one_by_one.use_tick(tick);
-                    apply(&mut one_by_one, &[]);
+                    apply_in(&mut one_by_one, &after(tick), &[]);
                 } else {
                     let command = Command::After(random.u64(..10), Box::new(Command::Note));
                     commands.push(entry::<Diary>(&command));
                     expected.extend(apply(&mut one_by_one, &commands[commands.len() - 1..]));
                 }
             }
-            assert_eq!(apply_with_ticks(&mut batched, &commands, &ticks), expected, "seed {seed}");
+            assert_eq!(
+                apply_with_ticks(&mut batched, &commands, &ticks, reply_bytes_max),
+                expected,
+                "seed {seed}"
+            );
             assert_eq!(digest(&mut batched), digest(&mut one_by_one), "seed {seed}");
             assert_eq!(batched.next_timer(), one_by_one.next_timer(), "seed {seed}");
         }
@@ -86,8 +93,9 @@ fn commands_and_timers_see_the_same_times_however_the_log_is_cut_into_batches() 
 fn a_timer_that_panics_names_its_tick() {
     let mut machine = Typed::<Diary>::new();
     let commands = [Command::After(5, Box::new(Command::Panic)), Command::Note, Command::Note];
-    machine.use_later_ticks(vec![(1, tick(1)), (2, tick(10))]);
-    apply(&mut machine, &commands.each_ref().map(entry::<Diary>));
+    let later_ticks = vec![(1, tick(1)), (2, tick(10))];
+    let context = BatchContext { later_ticks, ..BatchContext::default() };
+    apply_in(&mut machine, &context, &commands.each_ref().map(entry::<Diary>));
 
     let failure = machine.failure().unwrap();
     assert_eq!(failure.command, Some(commands.len() + 1));

@@ -1,5 +1,6 @@
 //! A program drops no field of an earlier version, unless it declares that.
 
+use crate::support::initial_command;
 use crate::support::{apply, entry, read};
 use bytes::Bytes;
 use driftless_machine::StateMachine;
@@ -75,7 +76,7 @@ fn snapshot_of<A: App>() -> Vec<u8> {
 
 /// The failures of `A` with the initial state, the command and the snapshot of the first version.
 fn failures<A: App>() -> [Option<String>; 3] {
-    let initial = Typed::<first::Shop>::new().initial_command().unwrap();
+    let initial = initial_command(&Typed::<first::Shop>::new()).unwrap();
     let mut machines = [(); 3].map(|()| Typed::<A>::new());
     apply(&mut machines[0], &[initial]);
     apply(&mut machines[1], &[old_command()]);

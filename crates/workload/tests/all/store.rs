@@ -1,9 +1,8 @@
 //! Simulations of the key-value store.
 
 use crate::fixed_scenarios::snapshot_of_the_majority;
-use bytes::Bytes;
 use driftless_kv::{Command, MemberAttributes, Store};
-use driftless_node::machine::{AppliedPosition, Batch, StateMachine as _};
+use driftless_node::machine::{Batch, StateMachine as _};
 use driftless_sim::scenario::Sabotage;
 use driftless_sim::{Campaign, Scenario, Situation};
 use driftless_workload::{StoreRun, SyncFault, run_campaign, run_store};
@@ -33,8 +32,7 @@ fn five_hundred_simulations_succeed() {
 fn spoil(store: &mut Store, number: u64) {
     let attributes = MemberAttributes { id: 1_000 + number, ..MemberAttributes::default() };
     let commands = [Command::Publish(attributes).encode()];
-    let through = AppliedPosition::default();
-    store.apply(&Batch { through, commands: &commands, sidecar: &|_| Bytes::new() });
+    store.apply(&Batch::new(&commands));
 }
 
 #[test]

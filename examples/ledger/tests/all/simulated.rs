@@ -200,7 +200,11 @@ impl StateMachine for TwoTransactions {
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
         let Self(ledger, last) = self;
         let mut commit = |commands, Durable { position, sidecar }: &Durable| {
-            ledger.apply(&Batch { through: *position, commands, sidecar: &|_| sidecar.clone() })
+            ledger.apply(&Batch {
+                through: *position,
+                sidecar: &|_| sidecar.clone(),
+                ..Batch::new(commands)
+            })
         };
         let replies = commit(batch.commands, last);
         *last = Durable { position: batch.through, sidecar: (batch.sidecar)(&replies) };

@@ -150,7 +150,7 @@ pub fn run_member(arguments: &[String]) -> Result<()> {
 async fn report_driftless<M: StateMachine>(member: Running<M>) -> Result<()> {
     let handle = member.handle();
     report(move || {
-        let (status, metrics) = (handle.status(), M::metrics(handle.reader()));
+        let (status, metrics) = (handle.status(), (M::abilities().metrics)(handle.reader()));
         let state_bytes = metrics.iter().find(|(name, ..)| *name == "driftless_state_bytes");
         Status {
             term: status.term.0,

@@ -5,7 +5,7 @@ use crate::host::inbox::HostMessage;
 use crate::inbox::{ApplicationMessage, LinkMessage};
 use crate::metrics::add;
 use crate::storage::export_file::OpenReply;
-use crate::storage::open_newest;
+use crate::storage::snapshot_thread::open_newest;
 use driftless_host::{HostEvent, JobDone, METADATA_GROUP, MemberEvent};
 use driftless_node::Node;
 use driftless_node::raft::{GroupId, Time};

@@ -14,7 +14,7 @@ impl Node {
             Some(Unfit::StateDiffers)
         } else if self.storage.space.is_low() {
             Some(Unfit::DiskFull)
-        } else if self.snapshots.must_load() {
+        } else if self.snapshots.loads.is_pending() {
             Some(Unfit::LoadingSnapshot)
         } else if self.storage.stalls.is_stalled() {
             Some(Unfit::DiskStalled)

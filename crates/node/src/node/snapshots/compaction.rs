@@ -59,12 +59,10 @@ impl Node {
             return;
         }
 
-        self.snapshots.begin_saving();
-        self.snapshots.saved();
         let last = self.applier.applied();
         let membership = self.raft.log_terms().membership_at(last.index).clone();
         let snapshot = SnapshotMeta { last, membership };
-        self.snapshots.set_newest(snapshot.clone());
+        self.snapshots.checkpoint_as_witness(snapshot.clone());
 
         actions.push(Action::Log(LogJob::Compact { snapshot, through: last }));
         self.steps.then(Input::Compacted { through: last });
@@ -82,7 +80,7 @@ impl Node {
         let covered = self.snapshots.to_send().map(|newest| newest.last.index);
         if let Some(covered) = covered
             && covered > self.raft.log_terms().base().index
-            && !self.snapshots.must_load()
+            && !self.snapshots.loads.is_pending()
         {
             self.compact(moment, covered, actions);
         }

@@ -9,32 +9,56 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::Sessions;
 use crate::apply::sidecar;
 use crate::node::Node;
+use crate::node::machine_port::stop_at;
 use crate::node::start::FOREIGN_STATE;
-use crate::port::{Action, Report, SnapshotDone, SnapshotJob, StartError, StopReason};
-use crate::snapshots::{CheckpointKind, Saving};
+use crate::port::machine::{Condition, Machine};
+use crate::port::{
+    Action, Keeping, Report, SavedState, SnapshotDone, SnapshotFailure, SnapshotJob, StartError,
+    StopReason, Unused,
+};
+use crate::snapshots::due::Reason;
 use bytes::Bytes;
 use driftless_log::SnapshotMeta;
-use driftless_machine::StateMachine;
 use driftless_raft::{Index, Moment, Position, Time};
 
 impl Node {
-    /// Lets checkpoints replace the snapshots, if `machine` has its own disk. To be called before the first event.
-    pub fn enable_checkpoints(
-        &mut self,
-        machine: &mut impl StateMachine,
-    ) -> Result<(), StartError> {
-        if machine.checkpoint_files().is_some() {
-            self.snapshots.use_checkpoint_files();
+    /// Keeps the state in the cheapest way that `machine` supports, instead of in whole files. To be called before the
+    /// first event.
+    pub fn enable_checkpoints(&mut self, machine: &mut dyn Machine) -> Result<(), StartError> {
+        let keeping = Keeping::best_for(machine);
+        if keeping == Keeping::SyncedDisk {
+            if self.is_witness() {
+                return Ok(());
+            }
+            if self.lifecycle.replaces_foreign_state {
+                // That state has no other copy.
+                return Err(FOREIGN_STATE);
+            }
         }
-        if machine.sync_job().is_none() || self.is_witness() {
-            return Ok(());
-        }
-        if self.lifecycle.replaces_foreign_state {
-            // That state has no other copy.
-            return Err(FOREIGN_STATE);
-        }
-        self.snapshots.use_syncs(self.applier.applied().index);
+        self.snapshots.keep_as(keeping, self.applier.applied().index);
         Ok(())
+    }
+
+    /// Takes a checkpoint or opens a transfer, at the last applied entry.
+    pub(super) fn save_state(&mut self, reason: Reason, actions: &mut Vec<Action>) {
+        assert!(!self.applier.is_busy(), "the state is frozen between two batches");
+        assert!(!self.has_unproven_replay(), "a checkpoint would make a wrong replay permanent");
+
+        let last = self.applier.applied();
+        let membership = self.raft.log_terms().membership_at(last.index).clone();
+        let state = SavedState {
+            meta: SnapshotMeta { last, membership },
+            sidecar: self.applier.sidecar(),
+            maker: self.peers.incarnation(),
+            keeping: self.snapshots.keeping(),
+        };
+
+        self.snapshots.begin_saving(reason);
+        actions.push(Action::Snapshot(if self.snapshots.is_opening_transfer() {
+            SnapshotJob::OpenTransfer(state)
+        } else {
+            SnapshotJob::Checkpoint(state)
+        }));
     }
 
     /// Writes all applied entries to a new file as soon as possible, even if a snapshot or a checkpoint covers them.
@@ -80,42 +104,52 @@ impl Node {
         actions: &mut Vec<Action>,
     ) {
         match done {
-            SnapshotDone::Saved { result } => {
-                let is_copy = self.snapshots.saving() == Some(Saving::Copy);
-                if let Ok(meta) = &result {
-                    self.snapshots.file_saved(moment.now, meta.last);
-                }
-                // The log does not refer to a copy.
-                if result.is_err() || !is_copy {
-                    self.saved(moment, result, actions);
-                }
-                self.begin_waiting_transfers(moment, actions);
-                self.continue_after_saving(moment.now, actions);
+            SnapshotDone::Saved { result, is_whole } => {
+                self.state_saved(moment, result, is_whole, actions);
             }
-            SnapshotDone::Synced { result } => {
-                self.saved(moment, result, actions);
-                self.continue_after_saving(moment.now, actions);
+            SnapshotDone::Loaded { result, condition } => {
+                self.loaded(moment, result, condition, actions);
             }
-            SnapshotDone::Loaded { result } => self.loaded(moment, result, actions),
             SnapshotDone::Chunk { to, result } => self.chunk_read(moment, to, result, actions),
             SnapshotDone::Written { meta, received, done } => {
                 self.chunk_written(moment, &meta, received, done, actions);
             }
-            SnapshotDone::WriteFailed { error, .. } => {
+            SnapshotDone::WriteFailed(failure) => {
                 // The sender gets no answer, and the leader tries again.
                 self.snapshots.end_writing();
                 self.snapshots.chunk_failed(moment.now.after(self.options.raft.snapshot_stall_us));
-                actions.push(Action::Report(Report::SnapshotFailed(error)));
+                actions.push(Action::Report(Report::SnapshotFailed(failure.to_string())));
                 self.request_refused_chunk(actions);
             }
         }
     }
 
-    /// Does the work that has waited while the state was being saved.
-    fn continue_after_saving(&mut self, now: Time, actions: &mut Vec<Action>) {
-        self.remove_unused_copies(now, actions);
+    /// A job that saves the state has ended.
+    fn state_saved(
+        &mut self,
+        moment: Moment,
+        result: Result<SnapshotMeta, SnapshotFailure>,
+        is_whole: bool,
+        actions: &mut Vec<Action>,
+    ) {
+        if is_whole && let Ok(meta) = &result {
+            self.snapshots.whole_state_saved(meta.last);
+        }
+        match result {
+            Ok(meta) if self.snapshots.is_opening_transfer() => {
+                self.snapshots.transfer_opened(moment.now, meta.last);
+            }
+            Ok(meta) => self.checkpoint_saved(moment, meta, actions),
+            Err(failure) => self.saving_failed(moment.now, &failure, actions),
+        }
+
+        // This work has waited for the job.
+        if is_whole {
+            self.begin_waiting_transfers(moment, actions);
+        }
+        self.remove_unused_copies(moment.now, actions);
         self.request_refused_chunk(actions);
-        if self.snapshots.is_awaited() || self.snapshots.checkpoint_kind().is_some() {
+        if self.snapshots.is_awaited() || self.snapshots.keeping() != Keeping::WholeFiles {
             self.advance_state_machine(actions);
         }
     }
@@ -123,41 +157,34 @@ impl Node {
     /// The log durably refers to the snapshot or the checkpoint at `last`, so older snapshots can be removed. (There
     /// may already be a newer one that the log does not refer to yet.)
     pub(super) fn snapshot_logged(&mut self, now: Time, last: Position, actions: &mut Vec<Action>) {
-        actions.push(Action::Snapshot(SnapshotJob::RemoveOlder { keep: last }));
+        actions.push(Action::Snapshot(SnapshotJob::Discard(Unused::Before(last))));
         self.remove_unused_copies(now, actions);
     }
 
-    /// With checkpoints: removes the copy if no follower needs it.
+    /// Removes the copy if no follower needs it.
     pub(super) fn remove_unused_copies(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.snapshots.take_removal(now) {
-            actions.push(Action::Snapshot(SnapshotJob::RemoveCopy));
+            actions.push(Action::Snapshot(SnapshotJob::Discard(Unused::Copy)));
             if !self.snapshots.is_sending() {
-                actions.push(Action::Snapshot(SnapshotJob::EndTransfers));
+                actions.push(Action::Snapshot(SnapshotJob::Discard(Unused::OpenFiles)));
             }
         }
     }
 
-    /// Saving a snapshot or a checkpoint is done. If it is durable, the log can be compacted.
-    fn saved(
-        &mut self,
-        moment: Moment,
-        result: Result<SnapshotMeta, String>,
-        actions: &mut Vec<Action>,
-    ) {
-        let meta = match result {
-            Ok(meta) => meta,
-            Err(why) => {
-                self.snapshots.failed(moment.now, &self.options, self.storage.space.is_low());
-                actions.push(Action::Report(Report::SnapshotFailed(why)));
-                if self.snapshots.is_renewal_wanted() {
-                    actions.extend(self.storage.space.request_shrinking().map(Action::Log));
-                }
-                return;
-            }
-        };
+    fn saving_failed(&mut self, now: Time, failure: &SnapshotFailure, actions: &mut Vec<Action>) {
+        self.snapshots.failed(now, &self.options, self.storage.space.is_low());
+        actions.push(Action::Report(Report::SnapshotFailed(failure.to_string())));
 
-        let is_early = self.snapshots.saving() == Some(Saving::EarlyCheckpoint);
-        let frees_space = self.snapshots.saved_for_space(moment.now, self.storage.space.is_low());
+        // A renewal frees space, but it needs some first.
+        if self.snapshots.is_renewal_wanted() {
+            actions.extend(self.storage.space.request_shrinking().map(Action::Log));
+        }
+    }
+
+    /// A checkpoint is durable, so the log can be compacted.
+    fn checkpoint_saved(&mut self, moment: Moment, meta: SnapshotMeta, actions: &mut Vec<Action>) {
+        let is_early = self.snapshots.saving() == Some(Reason::ReceivedFile);
+        let frees_space = self.snapshots.checkpoint_saved(moment.now, self.storage.space.is_low());
         let previous = self.snapshots.newest().map_or(Index(0), |newest| newest.last.index);
         let last = meta.last;
         if previous > last.index {
@@ -166,10 +193,8 @@ impl Node {
 
         actions.push(Action::Report(Report::SnapshotSaved { last }));
         self.snapshots.set_newest(meta);
-        let previous = match self.snapshots.checkpoint_kind() {
-            Some(CheckpointKind::File) => {
-                self.snapshots.checkpoint_file_saved(last.index, &self.options)
-            }
+        let previous = match self.snapshots.keeping() {
+            Keeping::ValueFile => self.snapshots.checkpoint_file_saved(last.index, &self.options),
             // After a restart, a follower that is a little behind must not need a copy.
             _ if is_early || previous == last.index => Index(0),
             _ => previous,
@@ -189,11 +214,17 @@ impl Node {
     fn loaded(
         &mut self,
         moment: Moment,
-        result: Result<Option<Bytes>, String>,
+        result: Result<Bytes, SnapshotFailure>,
+        condition: Condition,
         actions: &mut Vec<Action>,
     ) {
-        let Some(meta) = self.snapshots.end_loading() else { return };
-        if result == Ok(None) && self.may_be_witness() {
+        assert!(!self.applier.is_busy(), "no batch is applied during a load");
+        let meta = self.snapshots.loads.end();
+        if let Err(failure) = self.note_condition(condition) {
+            return actions.push(stop_at(meta.last.index, failure));
+        }
+
+        if matches!(result, Err(SnapshotFailure::Missing)) && self.may_be_witness() {
             // A data member has the snapshot on disk before its log refers to it. So this member
             // received the snapshot as a witness, and the process stopped before the log said
             // that it is one.
@@ -203,23 +234,9 @@ impl Node {
             return;
         }
 
-        let missing = if self.snapshots.checkpoint_kind() == Some(CheckpointKind::Sync) {
-            "the state machine has lost data that it had synced"
-        } else {
-            "there is no such snapshot, or another program has kept the state in a database"
-        };
-        let result = result.and_then(|sidecar| decode_sidecar(&sidecar.ok_or(missing)?));
-        let (sessions, members) = match result {
+        let (sessions, members) = match result.and_then(|sidecar| decode_sidecar(&sidecar)) {
             Ok(own) => own,
-            Err(why) => {
-                let is_replaceable = self.begin_snapshot_repair(moment, meta.last.index);
-                actions.push(if is_replaceable {
-                    Action::Report(Report::SnapshotLost(why))
-                } else {
-                    Action::Stop(StopReason::SnapshotUnusable(why))
-                });
-                return;
-            }
+            Err(failure) => return self.load_failed(moment, meta.last.index, &failure, actions),
         };
 
         let last = meta.last;
@@ -230,7 +247,7 @@ impl Node {
         }
         actions.push(Action::Report(Report::SnapshotInstalled { last }));
         // The log may not refer to an adopted snapshot yet. Its compaction removes the older ones.
-        if self.snapshots.is_restored(last) {
+        if self.snapshots.loads.is_in_log(last) {
             self.snapshot_logged(moment.now, last, actions);
         }
 
@@ -240,12 +257,39 @@ impl Node {
         self.serve_reads(actions);
         self.advance_state_machine(actions);
     }
+
+    /// The state up to `last` must come from another member, if there is one.
+    fn load_failed(
+        &mut self,
+        moment: Moment,
+        last: Index,
+        failure: &SnapshotFailure,
+        actions: &mut Vec<Action>,
+    ) {
+        let why = match failure {
+            SnapshotFailure::Missing if self.snapshots.keeping() == Keeping::SyncedDisk => {
+                "the state machine has lost data that it had synced".into()
+            }
+            SnapshotFailure::Missing => {
+                "there is no such snapshot, or another program has kept the state in a database"
+                    .into()
+            }
+            failure => failure.to_string(),
+        };
+
+        let is_replaceable = self.begin_snapshot_repair(moment, last);
+        actions.push(if is_replaceable {
+            Action::Report(Report::SnapshotLost(why))
+        } else {
+            Action::Stop(StopReason::SnapshotUnusable(why))
+        });
+    }
 }
 
 /// The node's own part of a snapshot that the state machine has loaded.
-fn decode_sidecar(bytes: &Bytes) -> Result<(Sessions, AppliedMembers), String> {
-    let decoded = sidecar::decode(bytes).map_err(|error| format!("bad sidecar: {error}"))?;
-    let (sessions, mut members) = decoded.ok_or("its sidecar is empty")?;
+fn decode_sidecar(bytes: &Bytes) -> Result<(Sessions, AppliedMembers), SnapshotFailure> {
+    let decoded = sidecar::decode(bytes).map_err(SnapshotFailure::BadSidecar)?;
+    let (sessions, mut members) = decoded.ok_or(SnapshotFailure::NoSidecar)?;
     members.take_owner();
     Ok((sessions, members))
 }

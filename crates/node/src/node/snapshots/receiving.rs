@@ -34,10 +34,8 @@ impl Node {
         } else if self.delay_disputed_copy() {
             self.snapshots.refuse_chunk(sender, meta.last);
         } else if self.snapshots.begin_writing(sender, &chunk) {
-            let SnapshotChunk { meta, maker, offset, bytes, done } = chunk;
             // `SnapshotPort` follows the rules IS.2, IS.3 and IS.5, which concern the file.
-            let job = SnapshotJob::WriteChunk { meta, maker, offset, bytes, done };
-            actions.push(Action::Snapshot(job));
+            actions.push(Action::Snapshot(SnapshotJob::Receive(chunk)));
         }
     }
 

@@ -4,6 +4,7 @@
 //! transfer continues where it stopped.
 
 use crate::node::Node;
+use crate::port::SnapshotFailure;
 use crate::port::{Action, Report, SnapshotChunk, SnapshotJob};
 use crate::snapshots::{ChunkAck, SnapshotRequest, Window};
 use driftless_codec::PeerFrame;
@@ -73,7 +74,7 @@ impl Node {
         &mut self,
         moment: Moment,
         to: NodeId,
-        result: Result<SnapshotChunk, String>,
+        result: Result<SnapshotChunk, SnapshotFailure>,
         actions: &mut Vec<Action>,
     ) {
         let Some(request) = self.snapshots.sending_chunks_to(to) else { return };
@@ -91,7 +92,8 @@ impl Node {
                 self.send_chunk(moment.now, &request, chunk, actions);
                 self.read_chunk(to, actions);
             }
-            Err(why) => {
+            Err(failure) => {
+                let why = failure.to_string();
                 if self.snapshots.lose_sent_file() {
                     actions.push(Action::Report(Report::SnapshotLost(why.clone())));
                 }

@@ -2,7 +2,7 @@
 //! directories.
 
 use super::cluster::{Cluster, elected, options};
-use super::member::{Disk, Tally};
+use super::member::{Disk, open_snapshots};
 use crate::continued_state;
 use crate::port::{Answer, ClientRequest, Event, MemberChange, NodeOptions, RequestToken};
 use driftless_codec::Versions;
@@ -88,7 +88,9 @@ fn with_one_restored_member() -> Cluster {
     }
     let state = continued_state(GroupId(1), &names(1..=3), 7, Position::ZERO, Versions::default());
     let disk = &mut cluster.members.get_mut(&1).unwrap().disk;
-    disk.snapshot = Some((state.meta, state.sidecar, Tally::default()));
+    let mut empty = std::io::Cursor::new(Vec::new());
+    open_snapshots(disk).save_snapshot(&state.meta, &state.sidecar, 1, &mut empty).unwrap();
+    disk.snapshot = Some(state.meta);
     disk.hard_state = state.record.hard_state;
     disk.cluster = state.cluster;
     cluster

@@ -1,8 +1,10 @@
-//! The checkpoints and transfers of a member whose state machine has checkpoint files.
+//! The checkpoints and transfers of a member whose checkpoints cannot be sent.
 
 use super::snapshots::frequent_snapshots;
+use crate::port::Keeping;
 use crate::port::{NodeOptions, SnapshotChunk};
-use crate::snapshots::{ChunkSender, Snapshots};
+use crate::snapshots::due::Reason;
+use crate::snapshots::{ChunkSender, SnapshotRequest, Snapshots};
 use bytes::Bytes;
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Membership, NodeId, Position, Term, Time};
@@ -13,11 +15,11 @@ fn a_cheap_checkpoint_shortens_the_log_early() {
     let mib_until_due = |has_checkpoint_files, file_mib: u64, entry_bytes| {
         let mut snapshots = Snapshots::new(None);
         if has_checkpoint_files {
-            snapshots.use_checkpoint_files();
+            snapshots.keep_as(Keeping::ValueFile, Index(0));
         }
         snapshots.set_state_bytes(file_mib << 20);
         let mut bytes = 0;
-        while !snapshots.due(&options, false) {
+        while snapshots.due(&options, false).is_none() {
             snapshots.count(1, entry_bytes);
             bytes += entry_bytes;
         }
@@ -36,11 +38,11 @@ fn only_a_regular_distance_ends_the_retention_of_entries() {
     let options = NodeOptions { snapshot_every_entries: 100, ..NodeOptions::new(NodeId(1)) };
     let limits = |entries, mib: u64| {
         let mut snapshots = Snapshots::new(None);
-        snapshots.use_checkpoint_files();
+        snapshots.keep_as(Keeping::ValueFile, Index(0));
         [1, 2, 3, 4, 5, 6].map(|number| {
             snapshots.count(entries, mib << 20);
-            snapshots.begin_saving();
-            snapshots.saved();
+            snapshots.begin_saving(Reason::Interval);
+            snapshots.checkpoint_saved(Time(0), false);
             snapshots.checkpoint_file_saved(Index(number * entries), &options).0
         })
     };
@@ -57,7 +59,7 @@ fn no_checkpoint_ends_a_conversion_that_advances() {
     let receiver = |has_checkpoint_files| {
         let mut snapshots = Snapshots::new(None);
         if has_checkpoint_files {
-            snapshots.use_checkpoint_files();
+            snapshots.keep_as(Keeping::ValueFile, Index(0));
         }
         snapshots.count(1, 1);
         snapshots.chunk_written(Time(10), false);
@@ -66,13 +68,13 @@ fn no_checkpoint_ends_a_conversion_that_advances() {
     let is_due_after = |event: fn(&mut Snapshots)| {
         let mut snapshots = receiver(true);
         event(&mut snapshots);
-        snapshots.due(&options, true)
+        snapshots.due(&options, true).is_some()
     };
     assert!(!is_due_after(|snapshots| _ = snapshots.end_pause(Time(9))));
     assert!(is_due_after(|snapshots| assert!(snapshots.end_pause(Time(10)))));
     assert!(is_due_after(|snapshots| snapshots.chunk_written(Time(20), true)));
     assert!(is_due_after(|snapshots| snapshots.chunk_failed(Time(20))));
-    assert!(receiver(false).due(&options, true), "other members do not wait");
+    assert!(receiver(false).due(&options, true).is_some(), "other members do not wait");
 }
 
 #[test]
@@ -81,7 +83,7 @@ fn a_failed_conversion_is_repeated_only_after_a_pause() {
     let meta = snapshot_at(5);
     let chunk = SnapshotChunk { meta, maker: 2, offset: 0, bytes: Bytes::new(), done: false };
     let mut receiver = Snapshots::new(None);
-    receiver.use_checkpoint_files();
+    receiver.keep_as(Keeping::ValueFile, Index(0));
     receiver.chunk_failed(Time(20));
     assert!(!receiver.begin_writing(sender, &chunk));
 
@@ -97,6 +99,65 @@ fn a_failed_conversion_is_repeated_only_after_a_pause() {
     let mut without_conversions = Snapshots::new(None);
     without_conversions.chunk_failed(Time(20));
     assert!(without_conversions.begin_writing(sender, &chunk));
+}
+
+/// A member that sends a copy of entry 5 to the members 2 and 3, since the time 0.
+fn sending_a_copy(keeping: Keeping) -> Snapshots {
+    let mut snapshots = Snapshots::new(None);
+    snapshots.keep_as(keeping, Index(0));
+    snapshots.begin_saving(Reason::Follower);
+    snapshots.transfer_opened(Time(0), Position::new(1, 5));
+    for to in [NodeId(2), NodeId(3)] {
+        let request =
+            SnapshotRequest { to, term: Term(1), leader: NodeId(1), least: Index(5), resume: None };
+        snapshots.begin_sending(Time(0), request);
+    }
+    snapshots
+}
+
+const COPY_KEPT_US: u64 = 10_000_000;
+
+#[test]
+fn a_received_file_is_replaced_after_the_next_batch() {
+    let options = NodeOptions::new(NodeId(1));
+    let mut snapshots = sending_a_copy(Keeping::SyncedDisk);
+    snapshots.depend_on_file();
+    assert!(!snapshots.can_send(Index(1)), "the copy may be of a state that differed");
+    assert!(snapshots.take_removal(Time(0)));
+    assert_eq!(snapshots.due(&options, false), None);
+
+    snapshots.count(1, 1);
+    assert_eq!(snapshots.due(&options, false), Some(Reason::ReceivedFile));
+    snapshots.begin_saving(Reason::ReceivedFile);
+    snapshots.checkpoint_saved(Time(0), false);
+    assert_eq!(snapshots.due(&options, false), None);
+}
+
+#[test]
+fn a_stream_stays_only_while_a_transfer_advances() {
+    let mut snapshots = sending_a_copy(Keeping::ValueFile);
+    for (step, receiver, received) in [(1, 2, 100), (2, 2, 200), (3, 3, 100)] {
+        let now = Time(step * (COPY_KEPT_US - 1));
+        assert!(!snapshots.take_removal(now));
+        snapshots.record_ack(now, NodeId(receiver), received);
+    }
+
+    // The disk of the receiver is full, and each attempt ends at the same place.
+    snapshots.record_ack(Time(4 * COPY_KEPT_US), NodeId(2), 200);
+    assert!(snapshots.take_removal(Time(4 * COPY_KEPT_US)));
+}
+
+#[test]
+fn a_copy_stays_while_it_is_sent() {
+    let mut snapshots = sending_a_copy(Keeping::SyncedDisk);
+    assert!(!snapshots.take_removal(Time(3 * COPY_KEPT_US)));
+    snapshots.end_sending(NodeId(2));
+    snapshots.end_sending(NodeId(3));
+    assert!(!snapshots.take_removal(Time(4 * COPY_KEPT_US - 1)));
+    assert!(snapshots.can_send(Index(5)) && !snapshots.can_send(Index(6)));
+
+    assert!(snapshots.take_removal(Time(4 * COPY_KEPT_US)));
+    assert!(snapshots.is_idle());
 }
 
 fn snapshot_at(index: u64) -> SnapshotMeta {

@@ -1,6 +1,6 @@
 //! A cluster whose links and disks execute every job immediately.
 
-use super::member::{Tally, TestMember, log_job, snapshot_job};
+use super::member::{Tally, TestMember, log_job, open_snapshots, snapshot_job};
 use crate::Node;
 use crate::port::{Action, Answer, ClientRequest, Event, LinkId, NodeOptions, RequestToken};
 use bytes::Bytes;
@@ -81,8 +81,8 @@ impl Cluster {
         member.asked.clear();
         let disk = &mut member.disk;
         disk.boots += 1;
-        let in_file = disk.snapshot.as_ref().map(|(meta, ..)| meta.clone());
-        let snapshot = in_file.or_else(|| disk.base.clone());
+        member.snapshots = open_snapshots(disk);
+        let snapshot = disk.snapshot.clone().or_else(|| disk.base.clone());
         let starts_empty = member.joined || disk.replacement;
         let at_start = if starts_empty { Membership::default() } else { founders };
         let at_base = snapshot.as_ref().map_or(at_start, |meta| meta.membership.clone());
@@ -113,7 +113,7 @@ impl Cluster {
         let peers = disk.peers.clone();
         let node = Node::new(options, identity, recovered, peers, &Durable::default(), moment);
         let mut node = node.expect("it starts");
-        node.set_frees_space(|command| command.starts_with(b"free"));
+        node.attach(&member.machine, &mut Vec::new());
         member.node = Some(node);
         let running: Vec<u64> =
             self.members.iter().filter(|(_, m)| m.node.is_some()).map(|(id, _)| *id).collect();
@@ -288,14 +288,12 @@ impl Cluster {
                     Some(Event::Log(done))
                 }
                 Action::Apply(job) => {
-                    let first = member.machine.seen.len();
-                    member.machine.seen.extend(job.commands);
-                    let numbers = first..member.machine.seen.len();
-                    let reply = |number: usize| Bytes::from((number + 1).to_string());
-                    let given = numbers.filter(|_| !member.drops_replies);
-                    member.batch = Some(given.map(reply).collect());
-                    let ended = member.batch.take_if(|_| !member.applies_wait);
-                    ended.map(|replies| Event::Applied { replies })
+                    let mut outcome = job.run(&mut member.machine);
+                    if member.drops_replies {
+                        outcome.replies.bytes.clear();
+                    }
+                    member.batch = Some(outcome);
+                    member.batch.take_if(|_| !member.applies_wait).map(Event::Applied)
                 }
                 Action::Snapshot(job) => snapshot_job(member, job).map(Event::Snapshot),
                 Action::Write { link, frame } => {

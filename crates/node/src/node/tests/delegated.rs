@@ -1,8 +1,10 @@
 //! Snapshots that a follower sends on behalf of the leader.
 
 use super::cluster::{Cluster, elected};
+use super::member::snapshot_job;
 use super::snapshots::frequent_snapshots;
 use crate::port::{Event, NodeOptions, Report};
+use crate::port::{SnapshotChunk, SnapshotJob};
 use driftless_raft::{NodeId, Role};
 
 /// Returns the leader, a stopped follower that needs a snapshot, and a follower that has one.
@@ -29,7 +31,7 @@ fn sent(cluster: &Cluster) -> Vec<(u64, Option<NodeId>)> {
 }
 
 /// Restarts the follower, and runs until it has received this number of bytes of a snapshot.
-fn run_until_received(cluster: &mut Cluster, follower: u64, bytes: usize) {
+fn run_until_received(cluster: &mut Cluster, follower: u64, bytes: u64) {
     cluster.start(follower);
     for _ in 0..100 {
         let next = cluster
@@ -40,7 +42,7 @@ fn run_until_received(cluster: &mut Cluster, follower: u64, bytes: usize) {
         cluster.now = cluster.now.max(at);
         cluster.queue.push_back((id, Event::Wake));
         while !cluster.queue.is_empty() {
-            if cluster.members[&follower].disk.partial.len() >= bytes {
+            if cluster.members[&follower].received >= bytes {
                 return;
             }
             cluster.deliver_one();
@@ -123,7 +125,7 @@ fn a_restarted_receiver_resumes_with_the_same_sender() {
     let (mut cluster, leader, follower, other) = with_lagging_follower(frequent_snapshots);
     run_until_received(&mut cluster, follower, 70);
     cluster.kill(follower);
-    let had = cluster.members[&follower].disk.partial.len() as u64;
+    let had = cluster.members[&follower].received;
     let chunks = cluster.members[&follower].chunks.len();
     cluster.start(follower);
     cluster.advance(2_000_000);
@@ -157,8 +159,13 @@ fn a_delegated_transfer_ends_if_the_leader_crashes() {
 fn a_delegate_gives_way_if_the_receiver_discards_its_chunks() {
     let (mut cluster, _, follower, other) = with_lagging_follower(frequent_snapshots);
     run_until_received(&mut cluster, follower, 30);
-    // The first chunk of another sender has this effect.
-    cluster.members.get_mut(&follower).expect("a member").disk.partial.clear();
+    let meta = cluster.members[&other].disk.snapshot.clone().expect("it sends one");
+    let of_another_sender =
+        SnapshotChunk { meta, maker: 1, offset: 0, bytes: "".into(), done: false };
+    snapshot_job(
+        cluster.members.get_mut(&follower).expect("a member"),
+        SnapshotJob::Receive(of_another_sender),
+    );
     cluster.settle();
     let gives_way = |report: &Report| matches!(report, Report::SnapshotNotSent { .. });
     assert!(cluster.members[&other].reports.iter().any(gives_way));

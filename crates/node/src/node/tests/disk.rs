@@ -501,7 +501,7 @@ fn a_damaged_entry_that_a_snapshot_covers_is_removed() {
     for token in 25..40 {
         cluster.propose(leader, token, "command");
         let disk = &cluster.members[&leader].disk;
-        let covered = disk.snapshot.as_ref().map_or(0, |(meta, ..)| meta.last.index.0);
+        let covered = disk.snapshot.as_ref().map_or(0, |meta| meta.last.index.0);
         if covered >= lacks {
             break;
         }

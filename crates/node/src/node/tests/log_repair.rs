@@ -157,6 +157,7 @@ fn damaged_follower(commands: u64) -> (Cluster, u64, u64) {
     cluster.kill(follower);
     let member = cluster.members.get_mut(&follower).expect("a follower");
     member.disk.snapshot = None;
+    member.disk.files = driftless_log::memory::MemoryDisk::new();
     member.saves_wait = false;
     for token in 12..12 + commands {
         cluster.propose(leader, token, "command");

@@ -3,33 +3,79 @@
 
 use crate::Node;
 use crate::port::{
-    Answer, LogDone, LogJob, ReadFailure, ReplyTo, Report, SnapshotChunk, SnapshotDone,
-    SnapshotJob, StopReason,
+    Answer, LogDone, LogJob, ReadFailure, ReplyTo, Report, SnapshotDone, SnapshotJob, StopReason,
 };
+use crate::port::{Condition, Machine, SnapshotFailure, Unused};
+use crate::{BatchOutcome, SnapshotPort};
 use bytes::Bytes;
 use driftless_codec::Entry;
+use driftless_log::SnapshotStore;
+use driftless_log::memory::MemoryDisk;
 use driftless_log::{KnownCluster, KnownPeer, Room, SnapshotMeta};
+use driftless_machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
+use driftless_raft::GroupId;
 use driftless_raft::{HardState, NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io::{self, BufRead};
+use std::time::Duration;
 
 /// A state machine that stores every command, and replies with the number of commands.
 #[derive(Clone, Default, Debug, PartialEq)]
 pub(super) struct Tally {
     pub(super) seen: Vec<Bytes>,
+    pub(super) time_since: Option<u32>,
+    pub(super) next_timer: Option<Duration>,
+}
+
+impl StateMachine for Tally {
+    type Reader = ();
+
+    fn open(&mut self) -> Durable {
+        Durable::default()
+    }
+
+    fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
+        let first = self.seen.len() + 1;
+        self.seen.extend_from_slice(batch.commands);
+        (first..=self.seen.len()).map(|number| number.to_string().into()).collect()
+    }
+
+    fn reader(&self) {}
+
+    /// The commands of the tests have no line breaks.
+    fn snapshot(&mut self) -> Box<dyn Snapshot> {
+        let lines = self.seen.iter().flat_map(|command| command.iter().chain(b"\n"));
+        Box::new(io::Cursor::new(lines.copied().collect::<Vec<u8>>()))
+    }
+
+    fn restore(&mut self, snapshot: &mut dyn io::Read) -> Result<(), RestoreError> {
+        let lines = io::BufReader::new(snapshot).split(b'\n');
+        self.seen = lines.map(|line| line.map(Bytes::from)).collect::<io::Result<_>>()?;
+        Ok(())
+    }
+
+    fn time_since(&self) -> Option<u32> {
+        self.time_since
+    }
+
+    fn next_timer(&self) -> Option<Duration> {
+        self.next_timer
+    }
+
+    fn frees_space(command: &Bytes) -> bool {
+        command.starts_with(b"free")
+    }
 }
 
 /// A disk without faults and delays.
-#[derive(Clone, Default)]
+#[derive(Default)]
 pub(super) struct Disk {
     pub(super) hard_state: HardState,
     pub(super) entries: Vec<Entry>,
     pub(super) peers: BTreeMap<NodeId, KnownPeer>,
-    pub(super) snapshot: Option<(SnapshotMeta, Bytes, Tally)>,
-    /// The received part of another snapshot. `partial_of` is its author and its last entry.
-    pub(super) partial: Vec<u8>,
-    partial_of: (u64, Position),
-    /// The author of the snapshot file.
-    maker: u64,
+    /// The snapshot files, and the newest of them.
+    pub(super) files: MemoryDisk,
+    pub(super) snapshot: Option<SnapshotMeta>,
     /// The snapshot that the log refers to. A witness has no file of it.
     pub(super) base: Option<SnapshotMeta>,
     /// The files of older snapshots than this one are removed.
@@ -49,6 +95,7 @@ pub(super) struct TestMember {
     pub(super) node: Option<Node>,
     pub(super) machine: Tally,
     pub(super) disk: Disk,
+    pub(super) snapshots: SnapshotPort<MemoryDisk>,
     pub(super) incarnation: u64,
     /// Whether it joined later.
     pub(super) joined: bool,
@@ -60,9 +107,9 @@ pub(super) struct TestMember {
     pub(super) damaged: BTreeSet<u64>,
     /// Whether its state machine returns no replies.
     pub(super) drops_replies: bool,
-    /// Whether the test itself reports applied batches. The replies are in `batch` until then.
+    /// Whether the test itself reports applied batches. The outcome is in `batch` until then.
     pub(super) applies_wait: bool,
-    pub(super) batch: Option<Vec<Bytes>>,
+    pub(super) batch: Option<BatchOutcome>,
     /// Set while its disk stalls. The results of its log jobs wait here.
     pub(super) stalled: Option<Vec<LogDone>>,
     /// Whether its state machine never finishes loading a snapshot.
@@ -79,6 +126,8 @@ pub(super) struct TestMember {
     pub(super) reads: usize,
     /// The offsets of the received snapshot chunks.
     pub(super) chunks: Vec<u64>,
+    /// The bytes of an incomplete snapshot after the last of these chunks.
+    pub(super) received: u64,
     /// Whether the test itself reports saved snapshots, which are in `waiting` until then.
     pub(super) saves_wait: bool,
     pub(super) waiting: Vec<SnapshotDone>,
@@ -90,10 +139,12 @@ pub(super) struct TestMember {
 
 impl TestMember {
     pub(super) fn new(id: u64, joined: bool) -> Self {
+        let disk = Disk::default();
         Self {
             node: None,
             machine: Tally::default(),
-            disk: Disk::default(),
+            snapshots: open_snapshots(&disk),
+            disk,
             incarnation: id * 100,
             joined,
             dials: BTreeSet::new(),
@@ -112,6 +163,7 @@ impl TestMember {
             loads: 0,
             reads: 0,
             chunks: Vec::new(),
+            received: 0,
             saves_wait: false,
             waiting: Vec::new(),
             written_bytes: 0,
@@ -179,108 +231,51 @@ pub(super) fn log_job(member: &mut TestMember, job: LogJob) -> LogDone {
     }
 }
 
+/// Runs a job with the executor of real members, unless the test has injected a fault.
 pub(super) fn snapshot_job(member: &mut TestMember, job: SnapshotJob) -> Option<SnapshotDone> {
-    let disk = &mut member.disk;
-    Some(match job {
-        SnapshotJob::RemoveOlder { keep } => {
-            disk.oldest_kept = keep;
-            return None;
-        }
-        SnapshotJob::Copy { .. }
-        | SnapshotJob::Checkpoint { .. }
-        | SnapshotJob::Sync { .. }
-        | SnapshotJob::RemoveCopy
-        | SnapshotJob::EndTransfers => {
-            unreachable!("it has no checkpoints")
-        }
-        SnapshotJob::Save { meta, sidecar, maker } => {
-            disk.maker = maker;
-            disk.snapshot = Some((meta.clone(), sidecar, member.machine.clone()));
-            member.snapshot_damaged = false;
-            let done = SnapshotDone::Saved { result: Ok(meta) };
-            if member.saves_wait {
-                member.waiting.push(done);
-                return None;
-            }
-            done
-        }
+    let damage = || SnapshotFailure::Io(io::Error::other("it is damaged"));
+    match &job {
         SnapshotJob::Load { .. } if member.loads_hang => return None,
         SnapshotJob::Load { .. } if member.snapshot_damaged => {
-            SnapshotDone::Loaded { result: Err("it is damaged".into()) }
-        }
-        SnapshotJob::Load { meta } => {
-            let Some((newest, sidecar, machine)) = disk.snapshot.as_ref() else {
-                return Some(SnapshotDone::Loaded { result: Ok(None) });
-            };
-            assert_eq!(newest.last, meta.last);
-            member.machine = machine.clone();
-            member.loads += 1;
-            SnapshotDone::Loaded { result: Ok(Some(sidecar.clone())) }
+            return Some(SnapshotDone::Loaded {
+                result: Err(damage()),
+                condition: Condition::default(),
+            });
         }
         SnapshotJob::ReadChunk { .. } if member.stalled.is_some() => return None,
         SnapshotJob::ReadChunk { to, .. } if member.snapshot_damaged => {
-            SnapshotDone::Chunk { to, result: Err("it is damaged".into()) }
+            return Some(SnapshotDone::Chunk { to: *to, result: Err(damage()) });
         }
-        SnapshotJob::ReadChunk { to, .. } if disk.snapshot.is_none() => {
-            SnapshotDone::Chunk { to, result: Err("there is no snapshot".into()) }
+        SnapshotJob::Receive(chunk) => member.chunks.push(chunk.offset),
+        SnapshotJob::Discard(Unused::Before(keep)) => member.disk.oldest_kept = *keep,
+        _ => {}
+    }
+
+    let mut machine: &mut dyn Machine = &mut member.machine;
+    let task = job.begin(&mut machine);
+    let done = member.snapshots.run(task, Some(machine)).expect("the disk has no faults")?;
+
+    match &done {
+        SnapshotDone::Saved { result: Ok(meta), .. }
+        | SnapshotDone::Written { meta, done: true, .. } => {
+            member.disk.snapshot = Some(meta.clone());
+            member.snapshot_damaged = false;
         }
-        SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
-            let (meta, file) = encode_snapshot(disk);
-            let offset = if meta.last == snapshot { offset } else { 0 };
-            let end = file.len().min(offset as usize + bytes_max);
-            let bytes = Bytes::copy_from_slice(&file[offset as usize..end]);
-            let done = end == file.len();
-            SnapshotDone::Chunk {
-                to,
-                result: Ok(SnapshotChunk { meta, maker: disk.maker, offset, bytes, done }),
-            }
-        }
-        SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
-            member.chunks.push(offset);
-            if disk.partial_of != (maker, meta.last) {
-                disk.partial_of = (maker, meta.last);
-                disk.partial.clear();
-            }
-            let done = done && disk.partial.len() as u64 == offset;
-            if disk.partial.len() as u64 == offset {
-                disk.partial.extend(&bytes);
-            }
-            let received = disk.partial.len() as u64;
-            if done {
-                let file = std::mem::take(&mut disk.partial);
-                disk.maker = maker;
-                decode_snapshot(disk, meta.clone(), &file);
-                member.snapshot_damaged = false;
-            }
-            SnapshotDone::Written { meta, received, done }
-        }
-    })
+        SnapshotDone::Written { received, .. } => member.received = *received,
+        SnapshotDone::Loaded { result: Ok(_), .. } => member.loads += 1,
+        _ => {}
+    }
+    if member.saves_wait && matches!(done, SnapshotDone::Saved { .. }) {
+        member.waiting.push(done);
+        return None;
+    }
+    Some(done)
 }
 
-pub(super) fn encode_snapshot(disk: &Disk) -> (SnapshotMeta, Vec<u8>) {
-    let (meta, sidecar, machine) = disk.snapshot.as_ref().expect("there is a snapshot");
-    let mut file = (sidecar.len() as u32).to_le_bytes().to_vec();
-    file.extend(sidecar);
-    for command in &machine.seen {
-        // The length of a long command begins with a byte of 255 for each 255 bytes.
-        file.extend(std::iter::repeat_n(u8::MAX, command.len() / 255));
-        file.push((command.len() % 255) as u8);
-        file.extend(command);
-    }
-    (meta.clone(), file)
-}
-
-pub(super) fn decode_snapshot(disk: &mut Disk, meta: SnapshotMeta, file: &[u8]) {
-    let (length, rest) = file.split_at(4);
-    let length = u32::from_le_bytes(length.try_into().expect("four bytes")) as usize;
-    let (sidecar, mut rest) = rest.split_at(length);
-    let mut seen = Vec::new();
-    while !rest.is_empty() {
-        let chunks = rest.iter().take_while(|byte| **byte == u8::MAX).count();
-        let length = chunks * 255 + rest[chunks] as usize;
-        let (command, tail) = rest[chunks + 1..].split_at(length);
-        seen.push(Bytes::copy_from_slice(command));
-        rest = tail;
-    }
-    disk.snapshot = Some((meta, Bytes::copy_from_slice(sidecar), Tally { seen }));
+/// The snapshots on `disk`, as a new process finds them.
+pub(super) fn open_snapshots(disk: &Disk) -> SnapshotPort<MemoryDisk> {
+    SnapshotPort::new(
+        SnapshotStore::open(disk.files.clone()).expect("it has no faults"),
+        GroupId(1),
+    )
 }

@@ -5,6 +5,7 @@ use super::disk::set_room;
 use super::members::named;
 use crate::Node;
 use crate::port::{Event, NodeOptions, Report};
+use crate::snapshots::due::Reason;
 use driftless_log::Room;
 use driftless_raft::{Change, NodeId, Term};
 use std::collections::BTreeMap;
@@ -37,8 +38,8 @@ impl Cluster {
     }
 
     pub(super) fn end_batch(&mut self, id: u64) {
-        if let Some(replies) = self.members.get_mut(&id).expect("a member").batch.take() {
-            self.queue.push_back((id, Event::Applied { replies }));
+        if let Some(outcome) = self.members.get_mut(&id).expect("a member").batch.take() {
+            self.queue.push_back((id, Event::Applied(outcome)));
             self.settle();
         }
     }
@@ -201,10 +202,26 @@ fn a_voter_takes_over_only_after_its_snapshot() {
     cluster.advance(SECOND / 10);
     let followers = cluster.followers();
     for id in &followers {
-        cluster.members.get_mut(id).unwrap().node.as_mut().unwrap().snapshots.begin_saving();
+        cluster
+            .members
+            .get_mut(id)
+            .unwrap()
+            .node
+            .as_mut()
+            .unwrap()
+            .snapshots
+            .begin_saving(Reason::Interval);
     }
     cluster.assert_no_election(30 * SECOND);
-    cluster.members.get_mut(&followers[1]).unwrap().node.as_mut().unwrap().snapshots.saved();
+    cluster
+        .members
+        .get_mut(&followers[1])
+        .unwrap()
+        .node
+        .as_mut()
+        .unwrap()
+        .snapshots
+        .checkpoint_saved(driftless_raft::Time(0), false);
     cluster.assert_no_election(10 * SECOND);
     cluster.advance(SECOND);
     assert_eq!((cluster.leader(), cluster.members[&old].batch.is_some()), (followers[1], true));

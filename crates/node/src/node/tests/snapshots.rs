@@ -8,10 +8,13 @@ use crate::port::{
     Action, Answer, ClientRequest, Event, LogDone, NodeOptions, Report, RequestError, RequestToken,
     SnapshotDone, SnapshotJob,
 };
+use crate::port::{Condition, Unused};
+use crate::snapshots::due::Reason;
 use crate::snapshots::{ChunkSender, Snapshots};
 use bytes::Bytes;
 use driftless_codec::EntryKind;
 use driftless_log::SnapshotMeta;
+use driftless_raft::Index;
 use driftless_raft::{Membership, NodeId, Position, Time};
 
 pub(super) fn frequent_snapshots(id: NodeId) -> NodeOptions {
@@ -35,7 +38,7 @@ fn snapshots_of_a_large_state_stay_in_proportion_to_the_log() {
         snapshots.set_state_bytes(state_bytes);
         (1..1 << 23).find(|_| {
             snapshots.count(1, entry_bytes);
-            snapshots.due(&options, false)
+            snapshots.due(&options, false).is_some()
         })
     };
     assert_eq!(entries_until_due(16 << 20, 0), Some(10_000));
@@ -46,7 +49,7 @@ fn snapshots_of_a_large_state_stay_in_proportion_to_the_log() {
 #[test]
 fn a_snapshot_of_a_large_state_does_not_wait_if_it_is_needed() {
     let options = frequent_snapshots(NodeId(1));
-    let is_due = |low_space, cause: &dyn Fn(&mut Snapshots)| {
+    let reason = |low_space, cause: &dyn Fn(&mut Snapshots)| {
         let mut snapshots = Snapshots::new(None);
         snapshots.set_state_bytes(1 << 30);
         snapshots.count(100, 100);
@@ -54,11 +57,13 @@ fn a_snapshot_of_a_large_state_does_not_wait_if_it_is_needed() {
         snapshots.end_pause(Time(u64::MAX));
         snapshots.due(&options, low_space)
     };
-    assert!(!is_due(false, &|_| {}));
-    assert!(is_due(true, &|_| {}));
-    assert!(is_due(false, &|snapshots| _ = snapshots.request_by_log()));
-    assert!(is_due(false, &|snapshots| snapshots.demand(driftless_raft::Index(1))));
-    assert!(is_due(false, &|snapshots| snapshots.failed(Time(0), &options, false)));
+    assert_eq!(reason(false, &|_| {}), None);
+    assert_eq!(reason(true, &|_| {}), Some(Reason::DiskSpace));
+    assert_eq!(reason(false, &|it| _ = it.request_by_log()), Some(Reason::DiskSpace));
+    assert_eq!(reason(false, &|it| it.demand(Index(1))), Some(Reason::Application));
+    assert_eq!(reason(false, &|it| it.demand_file(Index(1))), Some(Reason::Export));
+    assert_eq!(reason(false, &|it| _ = it.lose_newest()), Some(Reason::Damage));
+    assert_eq!(reason(false, &|it| it.failed(Time(0), &options, false)), Some(Reason::Overdue));
 }
 
 /// A follower that responds and lags only slightly needs no snapshot.
@@ -118,7 +123,7 @@ fn the_log_is_retained_while_a_follower_installs_a_snapshot_of_any_size() {
         let mut cluster = elected(3, options);
         let (leader, follower) = (cluster.leader(), cluster.followers()[0]);
         let newest = |cluster: &Cluster, id: u64| {
-            cluster.members[&id].disk.snapshot.as_ref().map(|(meta, ..)| meta.last)
+            cluster.members[&id].disk.snapshot.as_ref().map(|meta| meta.last)
         };
         let mut tokens = 0..;
         let mut write = |cluster: &mut Cluster| {
@@ -186,14 +191,17 @@ fn a_chunk_refused_while_a_snapshot_is_saved_is_requested_again() {
     let node =
         |cluster: &mut Cluster| cluster.members.get_mut(&follower).and_then(|m| m.node.take());
     let mut busy = node(&mut cluster).expect("it runs");
-    busy.snapshots.begin_saving();
+    busy.snapshots.begin_saving(Reason::Interval);
     cluster.members.get_mut(&follower).expect("a member").node = Some(busy);
     cluster.advance(300_000);
     assert_eq!(cluster.members[&follower].loads, 0, "it is saving its own snapshot");
 
     let mut done = node(&mut cluster).expect("it runs");
     let (moment, mut actions) = (cluster.moment(), Vec::new());
-    let saved = SnapshotDone::Saved { result: Err("the disk is full".to_owned()) };
+    let saved = SnapshotDone::Saved {
+        result: Err(std::io::Error::other("the disk is full").into()),
+        is_whole: true,
+    };
     done.handle(moment, Event::Snapshot(saved), &mut actions);
     cluster.members.get_mut(&follower).expect("a member").node = Some(done);
     cluster.carry_out(follower, actions);
@@ -287,13 +295,14 @@ fn a_snapshot_received_while_another_is_loaded_is_loaded_after_it() {
         jobs.collect()
     };
     let mut actions = Vec::new();
-    node.snapshots.request_load(meta(100));
+    node.snapshots.loads.request(meta(100));
     node.advance_state_machine(&mut actions);
-    node.snapshots.request_load(meta(200));
+    node.snapshots.loads.request(meta(200));
     node.advance_state_machine(&mut actions);
     assert_eq!(loads(&mut actions), [100]);
     for (loaded, then) in [(100, vec![200]), (200, vec![])] {
-        let done = SnapshotDone::Loaded { result: Ok(Some(sidecar.clone())) };
+        let done =
+            SnapshotDone::Loaded { result: Ok(sidecar.clone()), condition: Condition::default() };
         node.handle(moment, Event::Snapshot(done), &mut actions);
         assert_eq!(node.applied_position(), Position::new(1, loaded));
         assert_eq!(loads(&mut actions), then);
@@ -360,14 +369,19 @@ fn a_snapshot_is_removed_only_after_the_log_refers_to_a_later_one() {
     let [first, second] = [3, 5].map(|index| Position::new(1, index));
     for last in [first, second] {
         let result = Ok(SnapshotMeta { last, membership: membership.clone() });
-        node.handle(moment, Event::Snapshot(SnapshotDone::Saved { result }), &mut actions);
+        node.snapshots.begin_saving(Reason::Interval);
+        node.handle(
+            moment,
+            Event::Snapshot(SnapshotDone::Saved { result, is_whole: true }),
+            &mut actions,
+        );
     }
     for named in [first, second] {
         actions.clear();
         let done = LogDone::Compacted { snapshot: named };
         node.handle(moment, Event::Log(done), &mut actions);
         let keeps = actions.iter().find_map(|action| match action {
-            Action::Snapshot(SnapshotJob::RemoveOlder { keep }) => Some(*keep),
+            Action::Snapshot(SnapshotJob::Discard(Unused::Before(keep))) => Some(*keep),
             _ => None,
         });
         assert_eq!(keeps, Some(named));

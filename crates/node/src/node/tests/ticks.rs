@@ -2,6 +2,7 @@
 
 use super::cluster::{Cluster, elected, options};
 use crate::envelope::command_in;
+use crate::port::Machine;
 use crate::timekeeper::tick_in;
 use driftless_machine::Tick;
 use std::time::Duration;
@@ -10,8 +11,12 @@ const SECOND: u64 = 1_000_000;
 
 /// Sets the values that the state machines of the running members report.
 fn observe(cluster: &mut Cluster, since: u32, next_timer_us: Option<u64>) {
-    for node in cluster.members.values_mut().filter_map(|member| member.node.as_mut()) {
-        node.timekeeper.observe(Some(since), next_timer_us.map(Duration::from_micros));
+    for member in cluster.members.values_mut() {
+        member.machine.time_since = Some(since);
+        member.machine.next_timer = next_timer_us.map(Duration::from_micros);
+        if let Some(node) = &mut member.node {
+            node.note_condition(member.machine.condition()).unwrap();
+        }
     }
 }
 

@@ -1,10 +1,11 @@
 //! The snapshot file of the receiver (Figure 13), on a disk in memory.
 
 use super::SnapshotPort;
-use crate::port::SnapshotDone;
+use crate::port::{SnapshotChunk, SnapshotDone, Unused};
 use driftless_log::memory::MemoryDisk;
 use driftless_log::{Disk, SnapshotMeta, SnapshotStore};
-use driftless_machine::{Checkpoint, Snapshot};
+use driftless_machine::Snapshot;
+use driftless_machine::internal::Checkpoint;
 use driftless_raft::{GroupId, Membership, NodeId, Position};
 use std::io;
 
@@ -28,8 +29,9 @@ impl Receiver {
     fn write(&mut self, index: u64, offset: u64, bytes: &[u8], done: bool) -> (u64, bool) {
         let membership = Membership::of([NodeId(1)]);
         let meta = SnapshotMeta { last: Position::new(1, index), membership };
-        match self.port.write_chunk(meta, MAKER, offset, bytes, done) {
-            SnapshotDone::Written { received, done, .. } => (received, done),
+        let bytes = bytes.to_vec().into();
+        match self.port.receive(SnapshotChunk { meta, maker: MAKER, offset, bytes, done }) {
+            Ok(SnapshotDone::Written { received, done, .. }) => (received, done),
             other => panic!("{other:?}"),
         }
     }
@@ -72,7 +74,7 @@ fn is_5_the_newest_snapshot_replaces_older_ones() {
     receiver.write(7, 0, b"seven", true);
     assert_eq!(receiver.files(), 2, "the incomplete snapshot is removed");
     assert_eq!(receiver.saved(7), b"seven");
-    receiver.port.remove_older(Position::new(1, 7)).unwrap();
+    receiver.port.discard(Unused::Before(Position::new(1, 7))).unwrap();
     assert_eq!(receiver.files(), 1);
     assert_eq!(receiver.saved(7), b"seven");
 }
@@ -93,12 +95,12 @@ fn a_snapshot_that_does_not_fit_leaves_no_file() {
     let mut receiver = Receiver::new();
     let meta = SnapshotMeta { last: Position::new(1, 9), membership: Membership::of([NodeId(1)]) };
     receiver.disk.limit_bytes(Some(200 << 10));
-    let done = receiver.port.save(&meta, b"sidecar", MAKER, &mut Frozen(1 << 20));
-    assert!(matches!(done, SnapshotDone::Saved { result: Err(_) }), "{done:?}");
+    let done = receiver.port.save_snapshot(&meta, b"sidecar", MAKER, &mut Frozen(1 << 20));
+    assert!(done.is_err(), "{done:?}");
     assert_eq!(receiver.files(), 0);
     receiver.disk.limit_bytes(None);
-    let done = receiver.port.save(&meta, b"sidecar", MAKER, &mut Frozen(1 << 20));
-    assert!(matches!(done, SnapshotDone::Saved { result: Ok(_) }), "{done:?}");
+    let done = receiver.port.save_snapshot(&meta, b"sidecar", MAKER, &mut Frozen(1 << 20));
+    assert!(done.is_ok(), "{done:?}");
 }
 
 /// The file is already removed from the directory, but occupies the disk until it is closed.
@@ -108,14 +110,13 @@ fn an_abandoned_transfer_closes_its_snapshot_file() {
     let mut save = |index| {
         let membership = Membership::of([NodeId(1)]);
         let meta = SnapshotMeta { last: Position::new(1, index), membership };
-        let done = sender.port.save(&meta, b"sidecar", MAKER, &mut Frozen(1 << 20));
-        assert!(matches!(done, SnapshotDone::Saved { result: Ok(_) }), "{done:?}");
+        let done = sender.port.save_snapshot(&meta, b"sidecar", MAKER, &mut Frozen(1 << 20));
+        assert!(done.is_ok(), "{done:?}");
         // One transfer continues. The other one stops before the second snapshot.
         let (active, stopped) = (NodeId(2), NodeId(3));
         for to in [active, stopped].into_iter().filter(|to| *to == active || index == 1) {
             let from = if index == 1 { 0 } else { 1_000 };
-            let done = sender.port.read_chunk(to, Position::new(1, 1), from, 1_000);
-            let SnapshotDone::Chunk { result: Ok(chunk), .. } = done else { panic!("{done:?}") };
+            let chunk = sender.port.read_chunk(to, Position::new(1, 1), from, 1_000).unwrap();
             assert_eq!(chunk.meta.last.index.0, 1, "it continues with its file");
         }
         sender.port.sending.keys().copied().collect::<Vec<_>>()
@@ -137,8 +138,7 @@ fn the_data_of_a_checkpoint_stays_until_no_restart_can_load_it() {
             release: Box::new(move || release.send(name).unwrap()),
         };
         let meta = SnapshotMeta { last, membership: Membership::of([NodeId(1)]) };
-        let done = port.save_checkpoint(&meta, b"", checkpoint);
-        assert!(matches!(done, SnapshotDone::Synced { result: Ok(_) }));
+        port.write_checkpoint(&meta, b"", checkpoint, |_| {}).unwrap();
     };
 
     save(&mut port, 5, "first");
@@ -146,6 +146,6 @@ fn the_data_of_a_checkpoint_stays_until_no_restart_can_load_it() {
     assert_eq!(released.try_iter().count(), 0, "the log still names the first one");
     save(&mut port, 9, "renewed");
     assert!(released.try_iter().eq(["second"]));
-    port.remove_older(Position::new(1, 9)).unwrap();
+    port.discard(Unused::Before(Position::new(1, 9))).unwrap();
     assert!(released.try_iter().eq(["first"]));
 }

@@ -317,7 +317,7 @@ mod tests {
             commands.into_iter().map(|command| Command::Auth(command).encode()).collect();
         let mut store = Store::new();
         let through = AppliedPosition { term: 1, index: 1 };
-        store.apply(&Batch { through, commands: &commands, sidecar: &|_| bytes::Bytes::new() });
+        store.apply(&Batch { through, ..Batch::new(&commands) });
         store.reader().auth()
     }
 

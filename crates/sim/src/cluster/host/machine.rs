@@ -1,17 +1,14 @@
 //! The state machine of a hosted member. A host owns its machines and hides their types, so the simulator
 //! gives it a wrapper through which the checks still see the machine and its batches.
 
-use crate::erased::AnyMachine;
 use crate::random::hash_bytes;
-use bytes::Bytes;
-use driftless_host::{Machine, erased_with};
-use driftless_node::machine::{
-    Batch, Durable, Failure, ReplyDigest, RestoreError, Snapshot, StateMachine, Tick,
-};
+use driftless_node::machine::internal::{CheckpointFiles, Replies};
+use driftless_node::machine::{Batch, Durable, Failure, RestoreError, Snapshot, SyncJob};
 use driftless_node::raft::Index;
+use driftless_node::{Condition, Machine, Profile};
+use std::any::Any;
 use std::io::Read;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 /// The reason with which a machine fails on purpose.
 pub(crate) const INJECTED_FAILURE: &str = "the simulator has made it fail";
@@ -25,7 +22,7 @@ pub(super) type NextMachine = Arc<Mutex<Option<SharedMachine>>>;
 pub(crate) struct SharedMachine(Arc<Mutex<Inspected>>);
 
 pub(crate) struct Inspected {
-    pub(crate) machine: AnyMachine,
+    pub(crate) machine: Box<dyn Machine>,
     /// Whether it reports a failure after its next batch.
     pub(crate) fails: bool,
     /// An upgraded program has one more version, which behaves like the one before it.
@@ -42,7 +39,7 @@ pub(super) struct AppliedBatch {
 }
 
 impl SharedMachine {
-    pub(super) fn new(machine: AnyMachine, is_upgraded: bool) -> Self {
+    pub(super) fn new(machine: Box<dyn Machine>, is_upgraded: bool) -> Self {
         Self(Arc::new(Mutex::new(Inspected {
             machine,
             fails: false,
@@ -51,30 +48,41 @@ impl SharedMachine {
         })))
     }
 
-    /// The machine as a host takes it.
-    pub(super) fn for_host(self) -> Box<dyn Machine> {
-        let frees_space = self.lock().machine.frees_space;
-        erased_with(self, frees_space)
-    }
-
     pub(crate) fn lock(&self) -> MutexGuard<'_, Inspected> {
         // The host reports a panic of the machine.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl StateMachine for SharedMachine {
-    type Reader = Self;
-
-    fn reader(&self) -> Self {
-        self.clone()
+impl Machine for SharedMachine {
+    fn reader(&self) -> Box<dyn Any + Send + Sync> {
+        Box::new(self.clone())
     }
 
-    fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
+    fn profile(&self) -> Profile {
+        let inspected = self.lock();
+        let mut profile = inspected.machine.profile();
+        profile.newest_version += u32::from(inspected.is_upgraded);
+        profile
+    }
+
+    fn condition(&self) -> Condition {
+        let inspected = self.lock();
+        let mut condition = inspected.machine.condition();
+        if inspected.fails && condition.failure.is_none() {
+            condition.failure = Some(Failure { command: None, why: INJECTED_FAILURE.into() });
+        }
+        condition
+    }
+
+    fn apply(&mut self, batch: &Batch<'_>) -> Replies {
         let mut inspected = self.lock();
-        let replies = inspected.machine.apply(batch);
-        let applied = batch.commands.iter().take(replies.len());
-        let is_complete = replies.len() == batch.commands.len();
+        let mut context = batch.context.clone();
+        context.version = context.version.min(inspected.machine.profile().newest_version);
+        let replies = inspected.machine.apply(&Batch { context: &context, ..*batch });
+
+        let applied = batch.commands.iter().take(replies.bytes.len());
+        let is_complete = replies.bytes.len() == batch.commands.len();
         inspected.unchecked = Some(AppliedBatch {
             commands: applied.map(|command| hash_bytes(command)).collect(),
             through: is_complete.then_some(Index(batch.through.index)),
@@ -82,10 +90,12 @@ impl StateMachine for SharedMachine {
         replies
     }
 
-    fn failure(&self) -> Option<Failure> {
-        let inspected = self.lock();
-        let injected = || Failure { command: None, why: INJECTED_FAILURE.into() };
-        inspected.machine.failure().or_else(|| inspected.fails.then(injected))
+    fn try_apply(&mut self, _: &Batch<'_>) -> Option<Replies> {
+        None
+    }
+
+    fn enable_checks(&mut self) {
+        self.lock().machine.enable_checks();
     }
 
     fn open(&mut self) -> Durable {
@@ -100,62 +110,12 @@ impl StateMachine for SharedMachine {
         self.lock().machine.state_to_compare()
     }
 
-    fn reply_digests(&self, out: &mut Vec<ReplyDigest>) {
-        self.lock().machine.reply_digests(out);
+    fn sync_job(&mut self) -> Option<SyncJob> {
+        None
     }
 
-    fn newest_version(&self) -> u32 {
-        let inspected = self.lock();
-        inspected.machine.newest_version() + u32::from(inspected.is_upgraded)
-    }
-
-    fn use_version(&mut self, version: u32) {
-        let machine = &mut self.lock().machine;
-        machine.use_version(version.min(machine.newest_version()));
-    }
-
-    fn use_protocol(&mut self, protocol: u16) {
-        self.lock().machine.use_protocol(protocol);
-    }
-
-    fn time_since(&self) -> Option<u32> {
-        self.lock().machine.time_since()
-    }
-
-    fn use_tick(&mut self, tick: Tick) {
-        self.lock().machine.use_tick(tick);
-    }
-
-    fn takes_later_ticks(&self) -> bool {
-        self.lock().machine.takes_later_ticks()
-    }
-
-    fn use_later_ticks(&mut self, ticks: Vec<(usize, Tick)>) {
-        self.lock().machine.use_later_ticks(ticks);
-    }
-
-    fn next_timer(&self) -> Option<Duration> {
-        self.lock().machine.next_timer()
-    }
-
-    fn use_reply_limit(&mut self, bytes_max: usize) {
-        self.lock().machine.use_reply_limit(bytes_max);
-    }
-
-    fn use_awaited(&mut self, commands: Vec<usize>) {
-        self.lock().machine.use_awaited(commands);
-    }
-
-    fn initial_command(&self) -> Option<Bytes> {
-        self.lock().machine.initial_command()
-    }
-
-    fn snapshot_bytes(&self) -> u64 {
-        self.lock().machine.snapshot_bytes()
-    }
-
-    fn needs_verified_snapshot(&self) -> bool {
-        self.lock().machine.needs_verified_snapshot()
+    fn checkpoint_files(&mut self) -> Option<&mut dyn CheckpointFiles> {
+        None
     }
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {

@@ -10,8 +10,8 @@ use crate::property::{Breach, Check};
 use crate::scenario::HostSettings;
 use crate::scenario::zone;
 use driftless_host::{Files, HostCore, LogPort, Settings};
+use driftless_node::Machine;
 use driftless_node::log::OpenError;
-use driftless_node::machine::StateMachine;
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -44,9 +44,7 @@ impl Cluster<'_> {
         let prepared = next_machine.clone();
         let settings = Settings {
             options,
-            factory: Arc::new(move |_, _| {
-                prepared.lock().ok()?.take().map(SharedMachine::for_host)
-            }),
+            factory: Arc::new(move |_, _| Some(Box::new(prepared.lock().ok()?.take()?))),
             machines: Vec::new(),
             problem: Arc::new(|| None),
             client_address: id.0.to_string(),
@@ -87,7 +85,7 @@ impl Cluster<'_> {
         // The host may have erased the member in the same turn.
         let Some(node) = host.and_then(|host| host.core.node(group)) else { return Ok(()) };
         self.hosted.member_started(group, node.raft())?;
-        if let Some(command) = machine.initial_command() {
+        if let Some(command) = machine.condition().initial_command {
             self.checker(group).command_requested(&command);
         }
         let member = HostedMember {

@@ -16,7 +16,7 @@ impl Cluster<'_> {
         let moment = self.member(process.member).moment(now);
         let single = self.single(process);
         let job =
-            single.node.freeze_for_comparison(moment, |it| it.of(&mut single.machine), actions);
+            single.node.freeze_for_comparison(moment, |it| it.of(single.machine.as_mut()), actions);
         if job.is_some() && std::mem::replace(&mut single.comparing, job).is_none() {
             self.schedule_comparing(process);
         }

@@ -1,26 +1,25 @@
 //! The state machine and the snapshots of a member.
 
 use crate::cluster::member::DiskDamage;
-use crate::cluster::single::SnapshotWork;
 use crate::cluster::{Cluster, JobOutcome};
 use crate::engine::event::{SimEvent, SingleWork};
 use crate::engine::network::Process;
-use crate::erased::AnyMachine;
 use crate::property::{Breach, Property, ensure};
 use crate::random::hash_bytes;
 use crate::scenario::Sabotage;
 use crate::situation::Situation;
 use crate::workload::frozen_bytes;
 use bytes::Bytes;
-use driftless_node::machine::{Batch, StateMachine};
+use driftless_node::SnapshotTask;
+use driftless_node::machine::Batch;
 use driftless_node::raft::Index;
-use driftless_node::{ApplyJob, Event, SnapshotDone, SnapshotJob, applied_position, apply_inline};
+use driftless_node::{ApplyJob, Event, Keeping, SnapshotDone, SnapshotFailure, SnapshotJob};
 
 impl Cluster<'_> {
     pub(crate) fn queue_apply_job(
         &mut self,
         process: Process,
-        job: ApplyJob,
+        job: Box<ApplyJob>,
     ) -> Result<(), Breach> {
         let id = process.member;
         let member = &self.members[&id];
@@ -41,34 +40,38 @@ impl Cluster<'_> {
         let id = process.member;
         let sabotage = self.scenario.sabotage.filter(|_| self.random.chance(1, 40));
         let single = self.single(process);
-        let Some(mut job) = single.apply.take() else { return Ok(None) };
-        let (applied, after) = (single.applied, single.applied_through);
-        let event = match sabotage {
-            Some(Sabotage::ApplyTwice) if !job.commands.is_empty() => {
-                apply_first_command(&mut single.machine, &job);
-                apply_inline(&single.node, &mut single.machine, &job)
-            }
-            Some(Sabotage::SkipApply) if !job.commands.is_empty() => {
-                let before = frozen_bytes(&mut single.machine);
-                let event = apply_inline(&single.node, &mut single.machine, &job);
-                single
-                    .machine
-                    .restore(&mut before.as_slice())
-                    .expect("it was a snapshot of this machine");
-                event
-            }
-            _ => apply_inline(&single.node, &mut single.machine, &job),
-        };
-        // A batch may end early. The node then asks for the rest.
+        let Some(job) = single.apply.take() else { return Ok(None) };
+        let applied = single.applied;
+        let after = single.applied_through;
         let mut through = Some(job.through.index);
-        if let Event::Applied { replies } = &event
-            && replies.len() < job.commands.len()
-        {
-            job.commands.truncate(replies.len());
+        let mut commands: Vec<u64> = job.commands.iter().map(|it| hash_bytes(it)).collect();
+
+        let machine = single.machine.as_mut();
+        let outcome = match sabotage {
+            Some(Sabotage::ApplyTwice) if !commands.is_empty() => {
+                job.with_batch(|batch| {
+                    machine.apply(&Batch {
+                        through: batch.through,
+                        ..Batch::new(&batch.commands[..1])
+                    })
+                });
+                job.run(machine)
+            }
+            Some(Sabotage::SkipApply) if !commands.is_empty() => {
+                let before = frozen_bytes(machine);
+                let outcome = job.run(machine);
+                machine.restore(&mut before.as_slice()).expect("it was a snapshot of this machine");
+                outcome
+            }
+            _ => job.run(machine),
+        };
+
+        // A batch may end early. The node then asks for the rest.
+        if outcome.replies.bytes.len() < commands.len() {
+            commands.truncate(outcome.replies.bytes.len());
             through = None;
         }
         single.applied_through = through.unwrap_or(after);
-        let commands: Vec<u64> = job.commands.iter().map(|command| hash_bytes(command)).collect();
         for command in &commands {
             self.trace.digest.word(*command);
         }
@@ -78,80 +81,50 @@ impl Cluster<'_> {
         if self.invariants.repeated_between(after, through.unwrap_or(after)) > 0 {
             self.count(Situation::DuplicateSuppressed);
         }
-        Ok(Some(event))
+        Ok(Some(Event::Applied(outcome)))
     }
 
-    pub(crate) fn queue_snapshot_job(&mut self, process: Process, job: SnapshotJob) {
-        let job = self.corrupt_snapshot(process, job);
+    pub(crate) fn queue_snapshot_job(&mut self, process: Process, mut job: SnapshotJob) {
+        self.corrupt_snapshot(process, &mut job);
         let single = self.single(process);
-        let work = match job {
-            SnapshotJob::Save { meta, sidecar, maker } => {
-                let frozen = single.machine.snapshot();
-                SnapshotWork::Save { meta, sidecar, maker, frozen }
-            }
-            SnapshotJob::Copy { meta, sidecar, maker } => match single.machine.checkpoint_files() {
-                Some(files) => {
-                    SnapshotWork::Stream { meta, sidecar, maker, frozen: files.freeze_copy() }
-                }
-                None => {
-                    SnapshotWork::Copy { meta, sidecar, maker, frozen: single.machine.snapshot() }
-                }
-            },
-            SnapshotJob::Checkpoint { meta, sidecar } => {
-                let files =
-                    single.machine.checkpoint_files().expect("the machine has offered them");
-                SnapshotWork::Checkpoint { meta, sidecar, checkpoint: files.freeze() }
-            }
-            SnapshotJob::Sync { meta } => {
-                let job = single.machine.sync_job().expect("the machine has offered this job");
-                SnapshotWork::Sync { meta, job }
-            }
-            job => {
-                single.comparing.take_if(|_| matches!(job, SnapshotJob::Load { .. }));
-                SnapshotWork::Other(job)
-            }
-        };
-        single.snapshot_queue.push_back(work);
+        let task = job.begin(&mut single.machine.as_mut());
+        if task.loads().is_some() {
+            single.comparing = None;
+        }
+        single.snapshot_queue.push_back(task);
         self.schedule_snapshot_work(process);
     }
 
     /// Mutations of snapshots.
-    fn corrupt_snapshot(&mut self, process: Process, job: SnapshotJob) -> SnapshotJob {
-        let SnapshotJob::Save { mut meta, mut sidecar, maker } = job else { return job };
+    fn corrupt_snapshot(&mut self, process: Process, job: &mut SnapshotJob) {
+        let SnapshotJob::Checkpoint(state) = job else { return };
+        if state.keeping != Keeping::WholeFiles {
+            return;
+        }
         match self.scenario.sabotage {
             Some(Sabotage::SnapshotWithOldSidecar) => {
-                sidecar = self.snapshots.first_sidecar.get_or_insert(sidecar).clone();
+                let first = self.snapshots.first_sidecar.get_or_insert(state.sidecar.clone());
+                state.sidecar = first.clone();
             }
             Some(Sabotage::SnapshotWithoutMembership) => {
-                meta.membership.clone_from(&self.initial);
+                state.meta.membership.clone_from(&self.initial);
             }
             Some(Sabotage::PurgeEarly) => {
-                let done = SnapshotDone::Saved { result: Ok(meta.clone()) };
-                self.after(
-                    0,
-                    SimEvent::single(
-                        process,
-                        SingleWork::EarlyResult(Box::new(Event::Snapshot(done))),
-                    ),
-                );
+                let done = SnapshotDone::Saved { result: Ok(state.meta.clone()), is_whole: true };
+                let work = SingleWork::EarlyResult(Box::new(Event::Snapshot(done)));
+                self.after(0, SimEvent::single(process, work));
             }
             _ => {}
         }
-        SnapshotJob::Save { meta, sidecar, maker }
     }
 
     fn schedule_snapshot_work(&mut self, process: Process) {
         let single = self.single(process);
-        if !single.snapshot_busy && !single.snapshot_queue.is_empty() {
+        if !single.snapshot_busy
+            && let Some(next) = single.snapshot_queue.front_mut()
+        {
             single.snapshot_busy = true;
-            let saves = matches!(
-                single.snapshot_queue.front(),
-                Some(
-                    SnapshotWork::Save { .. }
-                        | SnapshotWork::Copy { .. }
-                        | SnapshotWork::Checkpoint { .. }
-                )
-            );
+            let saves = next.content().is_some();
             let mut takes_us = self.file_job_us(process.member);
             if saves {
                 takes_us += self.slow_snapshot_us();
@@ -165,22 +138,22 @@ impl Cluster<'_> {
         &mut self,
         process: Process,
         index: Index,
-        result: &Result<Option<Bytes>, String>,
+        result: &Result<Bytes, SnapshotFailure>,
     ) -> Result<(), Breach> {
         let id = process.member;
         match result {
-            Err(why) => {
-                let text = format!("member {id} cannot load its snapshot at {index}: {why}");
-                return Err(Breach::new(Property::Starts, text));
-            }
-            Ok(None) => {
+            Err(SnapshotFailure::Missing) => {
                 ensure!(
                     self.witnesses.contains(&id) || self.members[&id].has_old_log,
                     Starts,
                     "member {id} has no snapshot at {index}, and is not a witness"
                 );
             }
-            Ok(Some(_)) => {
+            Err(why) => {
+                let text = format!("member {id} cannot load its snapshot at {index}: {why}");
+                return Err(Breach::new(Property::Starts, text));
+            }
+            Ok(_) => {
                 let check = self.invariants.check_restored(id, index);
                 let count = self.enforce(check, 0)?;
                 let single = self.single(process);
@@ -195,27 +168,24 @@ impl Cluster<'_> {
     pub(crate) fn snapshot_work(&mut self, process: Process) -> Result<JobOutcome<Event>, Breach> {
         let id = process.member;
         let single = self.single(process);
-        let loads = match single.snapshot_queue.front() {
-            Some(SnapshotWork::Other(SnapshotJob::Load { meta })) => Some(meta.last.index),
-            _ => None,
-        };
+        let loads = single.snapshot_queue.front().and_then(SnapshotTask::loads);
         let done = single.run_snapshot_job();
         if self.members[&id].disk.memory.is_off() {
             return Ok(JobOutcome::PowerLost);
         }
         let member = self.member(id);
-        if let Some(SnapshotDone::Loaded { result: Err(why) }) = &done
+        if let Some(SnapshotDone::Loaded { result: Err(why), .. }) = &done
             && let Some((name, contents)) = &member.rotten_file
-            && why.contains(name)
+            && why.to_string().contains(name)
             && member.disk.memory.contents(name).as_ref() == Some(contents)
         {
             member.damage = DiskDamage::Disk;
         }
         let is_damaged = member.is_damaged();
-        if let (Some(index), Some(SnapshotDone::Loaded { result })) = (loads, &done)
-            && !(is_damaged && result.is_err())
+        if let (Some(last), Some(SnapshotDone::Loaded { result, .. })) = (loads, &done)
+            && (!is_damaged || matches!(result, Ok(_) | Err(SnapshotFailure::Missing)))
         {
-            self.loaded(process, index, result)?;
+            self.loaded(process, last.index, result)?;
         }
         // A server does this to free space, often at the position of its newest file.
         if self.single(process).machine.checkpoint_files().is_some() && self.random.chance(1, 4) {
@@ -224,17 +194,11 @@ impl Cluster<'_> {
         self.schedule_snapshot_work(process);
         let is_reported = self.scenario.sabotage == Some(Sabotage::PurgeEarly);
         match done {
-            Some(SnapshotDone::Saved { .. }) if is_reported => Ok(JobOutcome::Nothing),
+            Some(SnapshotDone::Saved { is_whole: true, .. }) if is_reported => {
+                Ok(JobOutcome::Nothing)
+            }
             Some(done) => Ok(JobOutcome::Done(Event::Snapshot(done))),
             None => Ok(JobOutcome::Nothing),
         }
     }
-}
-
-fn apply_first_command(machine: &mut AnyMachine, job: &ApplyJob) {
-    machine.apply(&Batch {
-        through: applied_position(job.through),
-        commands: &job.commands[..1],
-        sidecar: &|_| Bytes::new(),
-    });
 }

@@ -4,19 +4,16 @@ mod comparison;
 mod log_work;
 mod machine_work;
 mod start;
-pub(crate) mod step;
+mod step;
 
 use crate::cluster::disk::SimDisk;
 use crate::engine::clock::WorldTime;
-use crate::erased::AnyMachine;
-use bytes::Bytes;
-use driftless_node::log::{Log, SnapshotMeta};
-use driftless_node::machine::{Checkpoint, Forkable, Snapshot, SyncJob};
+use driftless_node::log::Log;
 use driftless_node::raft::{GroupId, Index};
 use driftless_node::{
-    ApplyJob, ComparisonJob, LogDone, LogJob, Node, SnapshotDone, SnapshotJob, SnapshotPort,
-    run_log_jobs,
+    ApplyJob, ComparisonJob, LogDone, LogJob, Node, SnapshotDone, SnapshotPort, run_log_jobs,
 };
+use driftless_node::{Machine, SnapshotTask};
 use std::collections::VecDeque;
 
 /// The group of single members.
@@ -26,7 +23,7 @@ pub(crate) const GROUP: GroupId = GroupId(1);
 pub(crate) struct SingleMember {
     pub(crate) node: Node,
     pub(crate) log: Log<SimDisk>,
-    pub(crate) machine: AnyMachine,
+    pub(crate) machine: Box<dyn Machine>,
     snapshots: SnapshotPort<SimDisk>,
     /// Number of commands that the machine has applied.
     applied: usize,
@@ -37,20 +34,10 @@ pub(crate) struct SingleMember {
     space_check_at: WorldTime,
     /// The batch that the log executes; complete when its time is over.
     log_batch: VecDeque<LogJob>,
-    apply: Option<ApplyJob>,
-    snapshot_queue: VecDeque<SnapshotWork>,
+    apply: Option<Box<ApplyJob>>,
+    snapshot_queue: VecDeque<SnapshotTask>,
     snapshot_busy: bool,
     comparing: Option<ComparisonJob>,
-}
-
-/// A snapshot job. The machine's state is frozen when the job is queued.
-enum SnapshotWork {
-    Save { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
-    Copy { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Snapshot> },
-    Stream { meta: SnapshotMeta, sidecar: Bytes, maker: u64, frozen: Box<dyn Forkable> },
-    Checkpoint { meta: SnapshotMeta, sidecar: Bytes, checkpoint: Checkpoint },
-    Sync { meta: SnapshotMeta, job: SyncJob },
-    Other(SnapshotJob),
 }
 
 impl SingleMember {
@@ -68,52 +55,8 @@ impl SingleMember {
         if !std::mem::take(&mut self.snapshot_busy) {
             return None;
         }
-        let job = match self.snapshot_queue.pop_front()? {
-            SnapshotWork::Save { meta, sidecar, maker, mut frozen } => {
-                return Some(self.snapshots.save(&meta, &sidecar, maker, frozen.as_mut()));
-            }
-            SnapshotWork::Copy { meta, sidecar, maker, mut frozen } => {
-                return Some(self.snapshots.save_copy(&meta, &sidecar, maker, frozen.as_mut()));
-            }
-            SnapshotWork::Stream { meta, sidecar, maker, frozen } => {
-                return Some(self.snapshots.stream_copy(meta, &sidecar, maker, frozen));
-            }
-            SnapshotWork::Checkpoint { meta, sidecar, checkpoint } => {
-                return Some(self.snapshots.save_checkpoint(&meta, &sidecar, checkpoint));
-            }
-            SnapshotWork::Sync { meta, job } => {
-                return Some(self.snapshots.sync(meta, job));
-            }
-            SnapshotWork::Other(job) => job,
-        };
-        match job {
-            SnapshotJob::Save { .. }
-            | SnapshotJob::Copy { .. }
-            | SnapshotJob::Checkpoint { .. }
-            | SnapshotJob::Sync { .. } => {
-                unreachable!("the state was frozen when the job was queued")
-            }
-            SnapshotJob::Load { meta } => Some(self.snapshots.load(&meta, &mut self.machine)),
-            SnapshotJob::ReadChunk { to, snapshot, offset, bytes_max } => {
-                Some(self.snapshots.read_chunk(to, snapshot, offset, bytes_max))
-            }
-            SnapshotJob::WriteChunk { meta, maker, offset, bytes, done } => {
-                Some(self.snapshots.write_chunk(meta, maker, offset, &bytes, done))
-            }
-            SnapshotJob::RemoveCopy => {
-                // The next copy or the next start removes a file that remains.
-                let _ = self.snapshots.remove_copy();
-                None
-            }
-            SnapshotJob::EndTransfers => {
-                self.snapshots.end_transfers();
-                None
-            }
-            SnapshotJob::RemoveOlder { keep } => {
-                // Files that remain are removed with the next job.
-                let _ = self.snapshots.remove_older(keep);
-                None
-            }
-        }
+        let task = self.snapshot_queue.pop_front()?;
+        // A file that cannot be removed now is removed by a later job, or at the next start.
+        self.snapshots.run(task, Some(self.machine.as_mut())).ok()?
     }
 }

@@ -9,7 +9,6 @@ use crate::property::{Breach, Property};
 use driftless_node::Node;
 use driftless_node::SnapshotPort;
 use driftless_node::log::{OpenError, Opened, SnapshotStore};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::Index;
 use std::collections::VecDeque;
 
@@ -28,7 +27,7 @@ impl Cluster<'_> {
         let recovered = groups.pop().expect("a single member has one group");
 
         let mut machine = workload.machine(id);
-        workload.use_disk(&mut machine, &self.members[&id].disk.memory);
+        workload.use_disk(machine.as_mut(), &self.members[&id].disk.memory);
         let durable = machine.open();
         let applied_through = Index(durable.position.index);
         let applied = match applied_through {
@@ -40,20 +39,19 @@ impl Cluster<'_> {
         let moment = self.member(id).moment(now);
         let mut node = Node::new(options, identity, recovered, known, &durable, moment)
             .map_err(|error| self.node_failure(id, &error))?;
-        node.enable_checkpoints(&mut machine).map_err(|error| self.node_failure(id, &error))?;
-        node.set_machine_version(machine.newest_version());
-        node.set_frees_space(machine.frees_space);
-        node.observe_machine(&machine, &mut Vec::new());
-        if let Some(failure) = machine.failure() {
+        node.enable_checkpoints(machine.as_mut()).map_err(|error| self.node_failure(id, &error))?;
+        node.attach(machine.as_ref(), &mut Vec::new());
+        let condition = machine.condition();
+        if let Some(failure) = condition.failure {
             return Err(
                 Breach::new(Property::Starts, format!("member {id}: {}", failure.why)).into()
             );
         }
-        if let Some(command) = machine.initial_command() {
+        if let Some(command) = condition.initial_command {
             self.invariants.command_requested(&command);
         }
         if self.comparison_interval_us.is_some() {
-            node.enable_comparisons(&mut machine);
+            node.enable_comparisons(machine.as_mut());
         }
         if self.is_observed() {
             node.record_notes();
@@ -62,7 +60,7 @@ impl Cluster<'_> {
             node.add_itself();
         }
         let mut snapshots = SnapshotPort::new(store, GROUP);
-        snapshots.convert_for(&mut machine);
+        snapshots.convert_for(machine.as_mut());
         Ok(Program::Single(Box::new(SingleMember {
             node,
             log,

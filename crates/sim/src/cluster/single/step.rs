@@ -4,7 +4,7 @@ use crate::cluster::Cluster;
 use crate::engine::clock::wall_clock;
 use crate::engine::network::Process;
 use crate::observer::StepInput;
-use driftless_node::{Action, Event, SnapshotDone};
+use driftless_node::{Action, Event};
 
 impl Cluster<'_> {
     /// Passes an event to the node of a running process, and returns the node's actions.
@@ -14,9 +14,6 @@ impl Cluster<'_> {
         let single = self.single(process);
         let mut actions = Vec::new();
         let input = StepInput::of(&event);
-        if has_changed_machine(&event) {
-            single.node.observe_machine(&single.machine, &mut actions);
-        }
         single.node.handle(moment, event, &mut actions);
         self.observe_step(process, input, &actions);
         actions
@@ -34,9 +31,4 @@ impl Cluster<'_> {
         self.observe_step(process, StepInput::Other, &actions);
         actions
     }
-}
-
-/// Whether the state machine has changed before this event.
-pub(crate) fn has_changed_machine(event: &Event) -> bool {
-    matches!(event, Event::Applied { .. } | Event::Snapshot(SnapshotDone::Loaded { .. }))
 }

@@ -3,7 +3,7 @@
 //! The member stores, loads and removes such a file like any snapshot, but never sends it. For a follower, it encodes a
 //! whole snapshot while it sends it. The follower converts that to a checkpoint file while it receives it.
 
-use crate::{RestoreError, Snapshot};
+use crate::state::{RestoreError, Snapshot};
 use std::io::{self, Read};
 use std::sync::Arc;
 

@@ -1,0 +1,115 @@
+//! What only the state machines of Driftless need: `Typed` and the store of the server. It may change in any version.
+
+mod checkpoint;
+
+pub use checkpoint::{Checkpoint, CheckpointFiles, Conversion, Converter, Forkable, Release};
+
+use crate::StateMachine;
+use crate::batch::{AppliedPosition, Batch};
+use bytes::Bytes;
+use std::io;
+use std::path::Path;
+
+/// A longer reply is not stored for retries. A retry then learns only that its command was applied.
+pub const KEPT_REPLY_BYTES_MAX: usize = 64 << 10;
+
+/// The further abilities of a state machine. The default has those of a machine that a user writes.
+#[expect(clippy::struct_excessive_bools, reason = "the abilities are independent")]
+pub struct Abilities<M: StateMachine> {
+    /// Applies a batch, and hashes its replies.
+    pub apply: fn(&mut M, &Batch<'_>) -> Replies,
+    /// Whether a batch may continue beyond a tick. Otherwise, each tick begins a batch. For a failure in a later tick,
+    /// `Failure::command` is the number of commands plus the index of the tick.
+    pub takes_later_ticks: bool,
+    /// Whether the application may propose any bytes. Otherwise, a wrapper encodes and checks commands.
+    pub takes_any_bytes: bool,
+    /// A command that must precede all others, until the initial command of some member was applied. The member proposes
+    /// it, and its own commands and reads wait until this returns `None`.
+    pub initial_command: fn(&M) -> Option<Bytes>,
+    /// The member runs in a test, so the state machine may make slow checks. It reports their findings as a failure.
+    pub enable_checks: fn(&mut M),
+
+    /// Whether the state machine keeps its files where `use_directory` says. A host then refuses it.
+    pub needs_directory: bool,
+    /// Whether the member must verify a whole snapshot before `restore`. Otherwise, the snapshot is read only once. Then
+    /// `restore` must read to the end, and change nothing if a read fails.
+    pub needs_verified_snapshot: bool,
+    /// Lets the server's store keep its values out of its snapshots. It returns them always or never.
+    pub checkpoint_files: fn(&mut M) -> Option<&mut dyn CheckpointFiles>,
+    /// Checks that `restore` accepts the content of an SQLite database, from which a new cluster shall start.
+    pub check_database: fn(&Path) -> io::Result<()>,
+    /// The content of an export, if it is not that of a snapshot. This may take long.
+    pub export: fn(&M::Reader) -> io::Result<Option<ExportedState>>,
+
+    /// The metrics that `Handle::prometheus` adds to those of the member. It must not wait.
+    pub metrics: fn(&M::Reader) -> Vec<Metric>,
+    /// A trouble of this member that the verdict shows, although the member serves. It must not wait.
+    pub warning: fn(&M::Reader) -> Option<String>,
+}
+
+impl<M: StateMachine> Default for Abilities<M> {
+    fn default() -> Self {
+        Self {
+            apply: |machine, batch| {
+                let replies = machine.apply(batch);
+                Replies::hashed_by(machine, replies)
+            },
+            takes_later_ticks: false,
+            takes_any_bytes: true,
+            initial_command: |_| None,
+            enable_checks: |_| {},
+            needs_directory: false,
+            needs_verified_snapshot: true,
+            checkpoint_files: |_| None,
+            check_database: |_| {
+                Err(io::Error::other("this state machine does not keep its state in SQLite"))
+            },
+            export: |_| Ok(None),
+            metrics: |_| Vec::new(),
+            warning: |_| None,
+        }
+    }
+}
+
+/// The name, the help text and the value of a metric. A name that ends in `_total` is a counter, and any other a gauge.
+pub type Metric = (&'static str, &'static str, f64);
+
+/// The replies to a batch.
+#[derive(Debug, Default)]
+pub struct Replies {
+    /// One for each command, in order; or fewer, if the batch has ended early.
+    pub bytes: Vec<Bytes>,
+    /// The hashes of those that the members compare, in the same order.
+    pub digests: Vec<ReplyDigest>,
+}
+
+impl Replies {
+    /// Adds the hashes of [`StateMachine::reply_digest`].
+    pub fn hashed_by(machine: &impl StateMachine, bytes: Vec<Bytes>) -> Self {
+        let mut digests = Vec::new();
+        for (command, reply) in bytes.iter().enumerate() {
+            if let Some(digest) = machine.reply_digest(reply) {
+                digests.push(ReplyDigest { command, digest });
+            }
+        }
+        Self { bytes, digests }
+    }
+}
+
+/// A hash of one reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplyDigest {
+    /// The command of the batch, counted from 0.
+    pub command: usize,
+    /// The hash.
+    pub digest: u64,
+}
+
+/// See [`Abilities::export`].
+#[derive(Debug)]
+pub struct ExportedState {
+    /// The position of its last batch. It is zero if no batch has followed a snapshot.
+    pub position: AppliedPosition,
+    /// The bytes for [`StateMachine::restore`].
+    pub content: std::fs::File,
+}
