@@ -1,7 +1,14 @@
 //! The versions of a store at one moment, for a snapshot or a backup whose reader may be slow.
 //!
-//! The first read lists their locations, and freezes the arena. History is pinned only until then. So a reader keeps
-//! at most the store of that moment, however much is written and compacted later.
+//! Freezing must not delay commands, so it has two steps:
+//! 1. [`FrozenVersions::new`] only notes the revision, and pins the history so that no compaction removes it.
+//! 2. The first read lists the locations of the versions, freezes the segments of the arena that contain them, and
+//!    releases the pin.
+//!
+//! So a reader keeps at most the store of that moment, however much is written and compacted later.
+//!
+//! The list begins with the *settled* versions: those from before the compacted revision that were still current at
+//! it. All later versions follow by revision.
 
 use crate::key_value::RangeEnd;
 use crate::shared::{Pin, Shared, StateReplaced};
@@ -19,7 +26,7 @@ const STEP_VERSIONS: usize = 512;
 /// The size of the values that the disk reads in advance.
 const PREFETCH_BYTES: usize = 2 << 20;
 
-/// The order of the *settled* versions, which are from before the compacted revision. The others follow by revision.
+/// The order of the settled versions.
 #[derive(Clone, Copy)]
 pub(crate) enum Order {
     Key,
@@ -34,20 +41,25 @@ pub(crate) enum Content {
 }
 
 type Listed = Result<List, StateReplaced>;
+/// The first reader runs the [`Listing`].
+type LazyList = LazyLock<Listed, Box<dyn FnOnce() -> Listed + Send>>;
 
 /// A reader of the versions. Its clones share their list.
 #[derive(Clone)]
 pub(crate) struct FrozenVersions {
     shared: Arc<Shared>,
+    /// It changes when a snapshot replaces the store. The locations are invalid then.
     generation: i64,
-    list: Arc<LazyLock<Listed, Box<dyn FnOnce() -> Listed + Send>>>,
-    /// The number of versions that were encoded, and of those that were prefetched.
+    list: Arc<LazyList>,
+    /// The number of versions that this reader has encoded.
     encoded: usize,
+    /// The number of versions whose values the disk was asked to read.
     prefetched: usize,
 }
 
 struct List {
     locations: Vec<Location>,
+    /// The number of the settled versions among them.
     settled: usize,
     arena: Arc<FrozenArena>,
 }
@@ -81,7 +93,8 @@ impl FrozenVersions {
 
     /// Starts again with the first version.
     pub(crate) fn restart(&mut self) {
-        (self.encoded, self.prefetched) = (0, 0);
+        self.encoded = 0;
+        self.prefetched = 0;
     }
 
     /// Encodes up to `count` further versions, while `out` is shorter than `bytes_max`. Returns how many.
@@ -107,7 +120,9 @@ impl FrozenVersions {
     /// Reads the evicted values that were encoded into `out`. They are scattered, so a disk is only fast if it gets many
     /// requests at once.
     pub(crate) fn load(&mut self, out: &mut ValueBuffer) -> Result<(), StateReplaced> {
-        if !out.load_if_cached() && self.prefetched <= self.encoded {
+        let needs_disk = !out.load_if_cached();
+        let has_read_ahead = self.prefetched > self.encoded;
+        if needs_disk && !has_read_ahead {
             let mut ahead = ValueBuffer::default();
             let visited = self.visit_next(STEP_VERSIONS, |record, _| {
                 ahead.push(record.value.unwrap_or_default());
@@ -161,21 +176,13 @@ impl Listing {
     fn run(self, order: Order) -> Listed {
         // An evacuation between two steps would move records that are listed already.
         let _keeps_locations = self.shared.pin_locations(&self.lock()?, i64::MAX);
-        let mut locations = Vec::new();
-        match order {
-            Order::Key => self.visit_settled(|_, location| locations.push(location))?,
-            Order::Revision => {
-                let mut found = Vec::new();
-                self.visit_settled(|it, location| found.push((it.main, it.sub, location)))?;
-                found.sort_unstable_by_key(|(main, sub, _)| (*main, *sub));
-                locations.extend(found.into_iter().map(|(.., location)| location));
-            }
-        }
+
+        let mut locations = self.list_settled(order)?;
         let settled = locations.len();
         self.add_log(&mut locations)?;
         locations.shrink_to_fit();
 
-        // Other segments may have compacted history that is not removed yet.
+        // Only these segments are frozen. Others may have compacted history that is not removed yet.
         let mut segments = BTreeSet::new();
         for neighbours in locations.chunk_by(|one, next| one.segment() == next.segment()) {
             segments.insert(neighbours[0].segment());
@@ -189,51 +196,83 @@ impl Listing {
         self.pin.check().map(|()| state)
     }
 
+    fn list_settled(&self, order: Order) -> Result<Vec<Location>, StateReplaced> {
+        let mut locations = Vec::new();
+        match order {
+            Order::Key => self.visit_settled(|_, location| locations.push(location))?,
+            Order::Revision => {
+                let mut found = Vec::new();
+                self.visit_settled(|it, location| found.push(((it.main, it.sub), location)))?;
+                found.sort_unstable_by_key(|(revision, _)| *revision);
+                locations.extend(found.into_iter().map(|(_, location)| location));
+            }
+        }
+        Ok(locations)
+    }
+
     /// Visits the settled versions in the order of their keys.
     fn visit_settled(
         &self,
         mut visit: impl FnMut(&Record<'_>, Location),
     ) -> Result<(), StateReplaced> {
-        // The first write has revision 2.
-        let mut next_key = (self.compact_revision > 2).then(Vec::new);
-        while let Some(from) = next_key.take() {
-            let state = self.lock()?;
-            let (versioned, mut budget) = (&state.versioned, STEP_VERSIONS);
-            state.index.visit(versioned, &from, RangeEnd::Open, |entries| {
-                for entry in entries {
-                    if budget == 0 {
-                        next_key = Some(versioned.key(*entry).to_vec());
-                        return ControlFlow::Break(());
-                    }
-                    budget -= 1;
-                    let mut retained =
-                        versioned.retained(*entry, self.compact_revision, self.revision);
-                    let Some(oldest) = retained.next() else { continue };
-                    let location = versioned.get(*entry, oldest);
-                    let record = versioned.arena.record(location);
-                    if record.main < self.compact_revision {
-                        visit(&record, location);
-                    }
-                }
-                ControlFlow::Continue(())
-            });
+        // The first write has revision 2, so nothing is settled up to there.
+        if self.compact_revision <= 2 {
+            return Ok(());
+        }
+
+        let mut next_key = Some(Vec::new());
+        while let Some(from) = next_key {
+            next_key = self.visit_step(&*self.lock()?, &from, &mut visit);
         }
         Ok(())
     }
 
-    /// Adds the versions from the compacted revision on.
+    /// Looks at `STEP_VERSIONS` keys. Returns the key at which the next step begins, if there is one.
+    fn visit_step(
+        &self,
+        state: &StoreState,
+        from: &[u8],
+        visit: &mut impl FnMut(&Record<'_>, Location),
+    ) -> Option<Vec<u8>> {
+        let versioned = &state.versioned;
+        let mut keys_left = STEP_VERSIONS;
+        let mut next_key = None;
+        state.index.visit(versioned, from, RangeEnd::Open, |entries| {
+            for &entry in entries {
+                if keys_left == 0 {
+                    next_key = Some(versioned.key(entry).to_vec());
+                    return ControlFlow::Break(());
+                }
+                keys_left -= 1;
+
+                // Only the oldest version that a key retains can be settled.
+                let mut retained = versioned.retained(entry, self.compact_revision, self.revision);
+                let Some(oldest) = retained.next() else { continue };
+                let location = versioned.get(entry, oldest);
+                let record = versioned.arena.record(location);
+                if record.main < self.compact_revision {
+                    visit(&record, location);
+                }
+            }
+            ControlFlow::Continue(())
+        });
+        next_key
+    }
+
+    /// Adds the versions from the compacted revision to the frozen one.
     fn add_log(&self, locations: &mut Vec<Location>) -> Result<(), StateReplaced> {
         let mut cursor = self.lock()?.versioned.arena.seek(self.compact_revision);
         loop {
+            // Commands get the lock between two steps.
             let state = self.lock()?;
             for _ in 0..STEP_VERSIONS {
-                let found = state.versioned.arena.log_record(cursor);
-                let Some((location, _, next)) = found.filter(|it| it.1.main <= self.revision)
-                else {
-                    return Ok(());
-                };
-                locations.push(location);
-                cursor = next;
+                match state.versioned.arena.log_record(cursor) {
+                    Some((location, record, next)) if record.main <= self.revision => {
+                        locations.push(location);
+                        cursor = next;
+                    }
+                    _ => return Ok(()),
+                }
             }
         }
     }

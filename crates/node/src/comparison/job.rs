@@ -56,14 +56,14 @@ pub struct ComparisonDone {
 
 #[derive(Debug)]
 pub(super) enum JobResult {
-    Digest(Result<u64, String>),
+    Digest(io::Result<u64>),
     /// The name of the file.
-    SetAside(Result<String, String>),
+    SetAside(io::Result<String>),
 }
 
 impl ComparisonDone {
     /// The entry of the state, and its digest or the reason why there is none. `None` for another job.
-    pub(crate) fn digest(&self) -> Option<(Index, &Result<u64, String>)> {
+    pub(crate) fn digest(&self) -> Option<(Index, &io::Result<u64>)> {
         match &self.result {
             JobResult::Digest(result) => Some((self.at, result)),
             JobResult::SetAside(_) => None,
@@ -83,12 +83,12 @@ impl ComparisonJob {
     /// Does a part of the work. Returns the result after the last part.
     pub(crate) fn advance(&mut self, disk: &impl Disk) -> Option<ComparisonDone> {
         let result = if self.hasher.is_some() {
-            JobResult::Digest(self.hash_piece().transpose()?.map_err(|error| error.to_string()))
+            JobResult::Digest(self.hash_piece().transpose()?)
         } else {
             let written = self.write(disk);
             // On a full disk, the partial file would take up space that the log needs.
             let _ = disk.remove(ASIDE_INCOMPLETE);
-            JobResult::SetAside(written.map_err(|error| error.to_string()))
+            JobResult::SetAside(written)
         };
         Some(ComparisonDone { at: self.at, result })
     }

@@ -19,7 +19,7 @@ impl Node {
     /// call [`Node::freeze_for_comparison`] after each [`Node::flush`].
     pub fn enable_comparisons(&mut self, machine: &mut dyn Machine) {
         let interval_us = self.options.compare_every_us;
-        self.comparer.set_interval(machine.state_to_compare().map(|_| interval_us));
+        self.comparer.schedule.interval_us = machine.state_to_compare().map(|_| interval_us);
         self.begin_replay_check();
     }
 
@@ -136,7 +136,7 @@ impl Node {
     /// Returns whether a received chunk must wait until the state that it replaces is in a file.
     pub(super) fn delay_disputed_copy(&mut self) -> bool {
         let has_state = self.raft.last().index > Index(0) && !self.storage.repair.lacks_snapshot();
-        has_state && self.comparer.delay_copy(self.applier.applied().index)
+        has_state && self.comparer.disputed_copy.delay_chunk(self.applier.applied().index)
     }
 
     /// Whether such a chunk waits, and the state has all entries that this member can apply.
@@ -207,18 +207,22 @@ impl Node {
 
     /// When the next entry of a comparison is due.
     fn next_step_at(&self) -> Option<Time> {
+        let can_propose = self.takes_part_in_comparisons() && self.raft.leader().is_some();
+        if !can_propose {
+            return None;
+        }
+
         let is_open = self.tally().is_undecided
             || self.tally().has_unjudged_void()
             || self.comparer.verdict().replay_mismatch.is_some()
             || !self.choices.is_empty();
-        let can_propose = self.takes_part_in_comparisons() && self.raft.leader().is_some();
         let follows = self.raft.role() != Role::Leader;
-        self.comparer.deadline(can_propose.then(|| ComparisonConditions {
+        self.comparer.deadline(&ComparisonConditions {
             is_corrupt: self.differs(self.raft.id()),
             is_awaited: is_open && !self.comparer.has_joined(self.tally().at),
             is_low_on_space: self.storage.space.is_low(),
             follower_delay_us: follows.then_some(self.options.raft.election_timeout_us),
-        }))
+        })
     }
 
     /// Reports a new verdict, and proposes the entry that is due.

@@ -148,7 +148,7 @@ impl Node {
             }
             PeerFrame::ApplyProbe(probe) => self.on_apply_probe(moment, peer, probe, actions),
             PeerFrame::SnapshotClaim(claim) => self.turns.received(moment.now, peer, claim),
-            PeerFrame::Disputed => self.comparer.expect_disputed_copy(),
+            PeerFrame::Disputed => self.comparer.disputed_copy.announce(),
             PeerFrame::DiskFull => self.storage.space.peer_is_full(moment.now, peer),
             PeerFrame::Fitness(fitness) => self.set_fitness_of(peer, fitness),
             PeerFrame::Bootstrap(id) => self.peers.note_offered_bootstrap(peer, id),

@@ -87,7 +87,7 @@ impl Node {
                 actions.push(Action::Report(Report::ReplayMismatch { at }));
             }
             Ok(_) => {}
-            Err(why) => actions.push(Action::Report(Report::DigestFailed(why.clone()))),
+            Err(why) => actions.push(Action::Report(Report::DigestFailed(why.to_string()))),
         }
         self.end_replay_check(actions);
     }

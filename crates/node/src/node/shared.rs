@@ -56,7 +56,7 @@ impl Node {
             was_paused: false,
             has_waiting_handshake: false,
         };
-        self.comparer.follow_commands();
+        self.comparer.schedule.follow_commands();
         self.peers.leave_copies_to_host();
         self.inform(Input::Connected([].into()));
     }
@@ -136,7 +136,7 @@ impl Node {
 
     /// The state machine has applied commands.
     pub fn commands_applied(&mut self, moment: Moment) {
-        self.comparer.commands_applied(moment);
+        self.comparer.schedule.commands_applied(moment);
     }
 
     /// Sets how much of the log's claimed space no group has used yet.

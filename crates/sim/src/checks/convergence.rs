@@ -1,49 +1,55 @@
 //! Decides whether the cluster has recovered from all faults.
 
-use crate::cluster::member::SimMember;
 use crate::describe::describe_node;
 use crate::system::System;
+use driftless_node::Node;
 use driftless_node::raft::Role;
 
-/// Whether all members of the main group are running, agree on one leader, log and membership, have applied
-/// all entries and are idle. Members that add themselves must have become voters, unless a recovery has removed them.
-/// Processes that are not members (removed, or never added) may be running, but must not lead.
+/// Whether no work is left, and all members of the main group agree with their leader.
 pub(super) fn has_converged(system: &System<'_>) -> bool {
-    let Some(leader) = system.cluster.leader() else { return false };
-    let Some(running) = &system.cluster.members[&leader].running else { return false };
-    let (membership, leader_status) = (running.node().raft().membership(), running.node().status());
-    let is_member = |member: &&SimMember| membership.contains(member.id);
-    let leads = |member: &SimMember| {
-        let running = member.running.as_ref();
-        running.is_some_and(|running| running.node().status().role == Role::Leader)
+    let System { cluster, clients, operator } = system;
+    let Some(leader) = cluster.leader().and_then(|id| cluster.members[&id].running.as_ref()) else {
+        return false;
     };
-    system.clients.are_done(&system.cluster)
-        && system.operator.is_idle()
-        && system.cluster.joining_members().all(|id| system.operator.has_excluded(id))
-        && *membership == system.cluster.committed
-        && !membership.is_joint()
-        && system
-            .cluster
-            .members
-            .values()
-            .filter(|member| !is_member(member))
-            .all(|other| !leads(other))
-        && membership.iter().all(|id| system.cluster.members.contains_key(&id))
-        && system.cluster.members.values().filter(is_member).all(|member| {
-            let is_witness = membership.is_witness(member.id);
-            member.running.as_ref().is_some_and(|running| {
-                let status = running.node().status();
-                let leads = status.role == Role::Leader;
-                running.node().raft().membership() == membership
-                    && status.term == leader_status.term
-                    && status.leader == Some(leader)
-                    && (leads == (status.node_id == leader))
-                    && status.last == leader_status.last
-                    && status.commit_index == leader_status.last.index
-                    && (is_witness || status.applied_index == leader_status.last.index)
-                    && !running.has_disk_work()
-            })
-        })
+    let leader = leader.node();
+    let membership = leader.raft().membership();
+
+    // A member that adds itself must have become a voter, unless a recovery has removed it.
+    let has_ended_joins = cluster.joining_members().all(|id| operator.has_excluded(id));
+    if !clients.are_done(cluster) || !operator.is_idle() || !has_ended_joins {
+        return false;
+    }
+
+    let is_membership_final = *membership == cluster.committed && !membership.is_joint();
+    let members_agree = membership.iter().all(|id| {
+        let running = cluster.members.get(&id).and_then(|member| member.running.as_ref());
+        running.is_some_and(|it| agrees_with(leader, it.node()) && !it.has_disk_work())
+    });
+
+    // A process that was removed, or never added, may still run.
+    let outsiders = cluster.members.values().filter(|member| !membership.contains(member.id));
+    let outsider_leads = outsiders
+        .filter_map(|member| member.running.as_ref())
+        .any(|running| running.node().status().role == Role::Leader);
+
+    is_membership_final && members_agree && !outsider_leads
+}
+
+/// Whether `member` follows `leader`, or is that leader, and has committed and applied its whole log.
+fn agrees_with(leader: &Node, member: &Node) -> bool {
+    let membership = leader.raft().membership();
+    let wanted = leader.status();
+    let status = member.status();
+
+    let knows_leader = status.term == wanted.term
+        && status.leader == Some(wanted.node_id)
+        && (status.role == Role::Leader) == (status.node_id == wanted.node_id);
+    let has_log = member.raft().membership() == membership
+        && status.last == wanted.last
+        && status.commit_index == wanted.last.index;
+    let has_applied =
+        membership.is_witness(status.node_id) || status.applied_index == wanted.last.index;
+    knows_leader && has_log && has_applied
 }
 
 /// The state of each member, for a failure report.

@@ -152,51 +152,97 @@ impl PortMember for Member<'_> {
     }
 }
 
-/// The output of each connection, and the later events with their delays.
-type Work = (Vec<(u64, Vec<u8>)>, Vec<(u64, PortEvent)>);
+/// The results of one turn of a port.
+#[derive(Default)]
+struct Work {
+    /// The bytes for each connection, in order. No bytes mean that the port closes it.
+    outputs: Vec<(u64, Vec<u8>)>,
+    /// Events for the port, each with its delay in microseconds.
+    later: Vec<(u64, PortEvent)>,
+}
 
 impl SimPort {
     /// Writes to the connections, and begins a query. `greed` decides how greedy clients behave.
     fn work(&mut self, now: Time, member: &mut Member<'_>, mut greed: Option<&mut Random>) -> Work {
-        let (mut outputs, mut later) = Work::default();
+        let mut work = Work::default();
         while member.has_queries || !member.woken.is_empty() {
-            if std::mem::take(&mut member.has_queries)
-                && let Some(Query { ticket, encoded: query, .. }) =
-                    self.port.next_query(now, member)
+            if std::mem::take(&mut member.has_queries) {
+                self.begin_query(now, member, greed.as_deref_mut(), &mut work);
+            }
+            if let Some(id) = member.woken.pop()
+                && !self.writing.contains(&id)
             {
-                let mut answer = Vec::from(member.app.count_steps(&member.reader));
-                answer.resize(answer.len().max(query.len() * ANSWER_BYTES), 0);
-                let long = greed.as_mut().filter(|_| !query.is_empty()).map(|it| it.below(200_000));
-                self.runs_query = true;
-                later.push((long.unwrap_or(1), PortEvent::QueryDone(ticket, answer.into())));
-            }
-            let Some(id) = member.woken.pop().filter(|id| !self.writing.contains(id)) else {
-                continue;
-            };
-            let mut output = Vec::from(self.port.take_output(now, id, member));
-            if output.is_empty() {
-                continue;
-            }
-            let pipe = self.connections[&id];
-            match greed.as_mut().filter(|_| pipe.client < GREEDY).map(|it| it.below(1_000)) {
-                Some(0) => _ = (self.writing.insert(id), self.deaf.insert(pipe.number)),
-                Some(delay_ms @ 1..20) => {
-                    self.writing.insert(id);
-                    later.push((delay_ms * 1_000, PortEvent::Written(id)));
-                }
-                _ => member.woken.push(id),
-            }
-            // The network gets the pieces that follow each other together.
-            if let Some((_, mut before)) = outputs.pop_if(|it| it.0 == id && !it.1.is_empty()) {
-                before.append(&mut output);
-                output = before;
-            }
-            outputs.push((id, output));
-            if matches!(self.port.stage(id), Some((Stage::Refused(_), _))) {
-                outputs.push((id, Vec::new()));
+                self.write_to(id, now, member, greed.as_deref_mut(), &mut work);
             }
         }
-        (outputs, later)
+        work
+    }
+
+    /// The query of a greedy client is not empty. It runs for long, and has a large answer.
+    fn begin_query(
+        &mut self,
+        now: Time,
+        member: &mut Member<'_>,
+        greed: Option<&mut Random>,
+        work: &mut Work,
+    ) {
+        let Some(Query { ticket, encoded: query, .. }) = self.port.next_query(now, member) else {
+            return;
+        };
+        self.runs_query = true;
+
+        let mut answer = Vec::from(member.app.count_steps(&member.reader));
+        answer.resize(answer.len().max(query.len() * ANSWER_BYTES), 0);
+        let takes_us = match greed {
+            Some(random) if !query.is_empty() => random.below(200_000),
+            _ => 1,
+        };
+        work.later.push((takes_us, PortEvent::QueryDone(ticket, answer.into())));
+    }
+
+    fn write_to(
+        &mut self,
+        id: u64,
+        now: Time,
+        member: &mut Member<'_>,
+        greed: Option<&mut Random>,
+        work: &mut Work,
+    ) {
+        let output = self.port.take_output(now, id, member);
+        if output.is_empty() {
+            return;
+        }
+
+        let pipe = self.connections[&id];
+        let per_mille = match greed {
+            Some(random) if pipe.client < GREEDY => Some(random.below(1_000)),
+            _ => None,
+        };
+        match per_mille {
+            // The client never reads again.
+            Some(0) => {
+                self.writing.insert(id);
+                self.deaf.insert(pipe.number);
+            }
+            // The client reads slowly.
+            Some(delay_ms @ 1..20) => {
+                self.writing.insert(id);
+                work.later.push((delay_ms * 1_000, PortEvent::Written(id)));
+            }
+            // The write ends at once, so the port may have more.
+            _ => member.woken.push(id),
+        }
+
+        // The network gets the pieces that follow each other together.
+        match work.outputs.last_mut() {
+            Some((last, before)) if *last == id && !before.is_empty() => {
+                before.extend_from_slice(&output);
+            }
+            _ => work.outputs.push((id, output.into())),
+        }
+        if matches!(self.port.stage(id), Some((Stage::Refused(_), _))) {
+            work.outputs.push((id, Vec::new()));
+        }
     }
 }
 
@@ -336,7 +382,7 @@ impl Ports<'_> {
             }
         }
         let may_be_greedy = self.has_greedy_clients && cluster.phase == Phase::Faults;
-        let (outputs, later) =
+        let Work { outputs, later } =
             sim.work(now, &mut member, may_be_greedy.then_some(&mut self.random));
         let (requests, ended) = (member.requests, member.ended);
         for (id, output) in outputs.into_iter().chain(ended.iter().map(|id| (*id, Vec::new()))) {
