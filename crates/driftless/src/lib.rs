@@ -152,7 +152,6 @@ mod inbox;
 mod links;
 mod local;
 mod metrics;
-mod metrics_text;
 mod net;
 mod operations;
 mod running;
@@ -209,7 +208,8 @@ pub mod internal {
     pub use crate::consensus::wait_history::{WaitHistory, WaitTimes};
     pub use crate::host::recover_hosts;
     pub use crate::links::contact::{DialFailure, LinkRefusal, PeerContact};
-    pub use crate::metrics_text::MetricsText;
+    pub use crate::metrics::Product;
+    pub use crate::metrics::text::MetricsText;
     pub use crate::net::failure_log::FailureLog;
     pub use crate::net::listen::Binder;
     #[cfg(feature = "tls")]

@@ -1,26 +1,23 @@
-//! Backs up all groups, and creates a group from an export.
+//! Backs up all groups.
+//!
+//! [`Backup`] decides which host to ask for which chunk, and assembles the file. A task sends its requests, and passes the
+//! parts of the file through a channel: to a local file here, or to `driftless app export`. An empty part ends the file.
 
 use super::error::{GroupError, refusal};
-use super::groups::GroupKinds;
 use super::handle::Host;
-use super::inbox::HostMessage;
 use super::tasks;
 use crate::admin::connection::BackupParts;
 use crate::storage::backup_file;
-use crate::storage::export_file::{self, Export, ExportFileError, Exported};
 use crate::storage::whole_file;
 use driftless_host::BackupFile;
-use driftless_host::{Backup, BackupRequest, Command, Import, Reply};
-use driftless_node::RequestError;
-use driftless_node::codec::{Version, Versions};
-use driftless_node::raft::{GroupId, NodeId};
+use driftless_host::{Backup, BackupRequest, Reply};
+use driftless_node::raft::GroupId;
 use std::collections::BTreeSet;
 use std::io::{self, Cursor, Read};
 use std::path::Path;
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::mpsc;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 /// How often a backup looks for silent hosts.
 const SILENCE_CHECK: Duration = Duration::from_secs(1);
@@ -47,6 +44,7 @@ impl Host {
             parts: Some(self.begin_backup(without).await?),
             part: Cursor::default(),
         };
+
         let path = file.as_ref().to_owned();
         let write = move || {
             let written =
@@ -62,85 +60,6 @@ impl Host {
         tasks::blocking(write).await?
     }
 
-    /// Creates a group whose state is that of `file`, an [export](crate::Handle::export) of a group or of a single cluster.
-    /// Its timers, request IDs and agreed versions continue. This host must be one of `hosts`, and sends the state to the others.
-    ///
-    /// The call waits until a majority has the state, which has no time limit unless [`with_timeout`](Self::with_timeout)
-    /// has set one. If it is interrupted, repeat it with the same file, on any of `hosts`.
-    pub async fn import_group(
-        &self,
-        group: GroupId,
-        hosts: impl IntoIterator<Item = NodeId>,
-        file: impl AsRef<Path>,
-    ) -> Result<(), GroupError> {
-        let hosts: BTreeSet<NodeId> = hosts.into_iter().collect();
-        let deadline = self.long_deadline();
-        self.wait_for_version().await?;
-        self.check_new_group(group, &hosts).await?;
-        let id = self.id();
-        if !hosts.contains(&id) {
-            return Err(GroupError::Invalid(format!(
-                "import group {} on one of its own hosts",
-                group.0
-            )));
-        }
-        let kinds = self.kinds.clone();
-        let path = file.as_ref().to_owned();
-        let open = move || {
-            open_export(&path, &kinds, group, id).map_err(|error| {
-                GroupError::Invalid(format!("cannot import {}: {error}", path.display()))
-            })
-        };
-        let (Export { last, agreed, state, .. }, checksum) = tasks::blocking(open).await??;
-        match self
-            .change_group(group, &hosts, &Command::Import(group, hosts.clone(), checksum))
-            .await
-        {
-            Err(GroupError::Exists(_)) => {
-                let why = format!(
-                    "group {} exists, and did not begin with this file on these hosts: choose another ID",
-                    group.0
-                );
-                return Err(GroupError::Invalid(why));
-            }
-            created => created?,
-        }
-
-        let member = self.member(group).await?;
-        self.check_disks_for_import(group).await?;
-        let (report, saved) = oneshot::channel();
-        let report = Box::new(|result| drop(report.send(result)));
-        self.inbox.push(HostMessage::Import(
-            group,
-            Box::new(Import { last, agreed, state: Box::new(Exported(state)), report }),
-        ));
-        let saved = saved.await.map_err(|_| RequestError::Stopped)?;
-        saved.map_err(|why| {
-            GroupError::Incomplete(format!("the state of group {} cannot be saved: {why}", group.0))
-        })?;
-        loop {
-            match member.any().read_barrier(deadline.min(self.deadline())).await {
-                Err(RequestError::NoLeader | RequestError::TimedOut)
-                    if Instant::now() < deadline =>
-                {
-                    self.check_disks_for_import(group).await?;
-                }
-                ready => return Ok(ready?),
-            }
-        }
-    }
-
-    /// A member with a new disk may have voted before, so no import lets it vote again.
-    async fn check_disks_for_import(&self, group: GroupId) -> Result<(), GroupError> {
-        if self.survey_once().await?.has_lost_too_many_disks(group) {
-            return Err(GroupError::Invalid(format!(
-                "too many disks of group {} were replaced: recover it, or import the file under another ID",
-                group.0
-            )));
-        }
-        Ok(())
-    }
-
     /// Starts a backup, which ends early if the receiver is dropped.
     pub(super) async fn begin_backup(
         &self,
@@ -148,41 +67,46 @@ impl Host {
     ) -> Result<BackupParts, GroupError> {
         self.refresh_metadata().await?;
         for &group in &without {
-            if let Some(reply @ Reply::Unknown) =
-                self.read_metadata(|metadata| metadata.group(group).err())
-            {
-                return Err(refusal(group, reply));
+            let is_unknown =
+                self.read_metadata(|it| matches!(it.group(group), Err(Reply::Unknown)));
+            if is_unknown {
+                return Err(refusal(group, Reply::Unknown));
             }
         }
+
+        // The channel has room for one part, so a slow reader slows the backup down.
         let (sender, parts) = mpsc::channel(1);
         let host = self.clone();
         tasks::runtime()?.spawn(async move {
             tokio::select! {
-                outcome = host.back_up(&without, &sender) => drop(sender.send(outcome.map(|()| Vec::new())).await),
+                outcome = host.back_up(&without, &sender) => {
+                    let end = outcome.map(|()| Vec::new());
+                    let _ = sender.send(end).await;
+                }
                 () = sender.closed() => {}
             }
         });
         Ok(parts)
     }
 
+    /// Sends all parts but the empty one.
     async fn back_up(
         &self,
         without: &BTreeSet<GroupId>,
         parts: &mpsc::Sender<Result<Vec<u8>, String>>,
     ) -> Result<(), String> {
         let bootstrap = self.metadata.shared.views.lineage.borrow().bootstrap;
-        let id =
-            BackupFile::new_id(bootstrap, getrandom::u64().map_err(|error| error.to_string())?);
-        let this_host = self.id();
+        let random = getrandom::u64().map_err(|error| error.to_string())?;
+        let id = BackupFile::new_id(bootstrap, random);
         let mut backup =
-            self.read_metadata(|metadata| Backup::new(metadata, this_host, id, without));
+            self.read_metadata(|metadata| Backup::new(metadata, self.id(), id, without));
+
         let operation = self.operations.begin("the backup".into());
         let mut responses = JoinSet::new();
         loop {
             let now = self.metadata.shared.clock.now();
-            for BackupRequest { group, to, request, after_us } in
-                self.read_metadata(|metadata| backup.advance(metadata, now))?
-            {
+            let requests = self.read_metadata(|metadata| backup.advance(metadata, now))?;
+            for BackupRequest { group, to, request, after_us } in requests {
                 let host = self.clone();
                 responses.spawn(async move {
                     if after_us > 0 {
@@ -191,6 +115,7 @@ impl Host {
                     (group, to, host.ask(to, request).await)
                 });
             }
+
             let part = backup.take_output();
             if !part.is_empty() {
                 parts.send(Ok(part)).await.map_err(|error| error.to_string())?;
@@ -199,32 +124,14 @@ impl Host {
                 return Ok(());
             }
             operation.report(backup.progress());
+
+            // Without a response, the next `advance` may ask another host.
             if let Ok(ended) = tokio::time::timeout(SILENCE_CHECK, responses.join_next()).await {
                 let (group, from, response) = tasks::joined(ended.ok_or("a group has no host")?);
                 backup.on_response(group, from, response.map_err(|error| error.to_string())?);
             }
         }
     }
-}
-
-/// Verifies an export. A typed state is decoded too, because the ID of a group with an unusable state is lost for good.
-fn open_export(
-    path: &Path,
-    kinds: &GroupKinds,
-    group: GroupId,
-    member: NodeId,
-) -> Result<(Export, u64), ExportFileError> {
-    if let Some(kind) = kinds.of(group).filter(|kind| kind.is_typed) {
-        let (Export { agreed, mut state, .. }, _) = export_file::read(path)?;
-        let mut machine = (kind.new_machine)(group, member);
-        let supported =
-            Versions { protocol: Version::NEWEST, machine: machine.profile().newest_version };
-        if !supported.covers(agreed) {
-            return Err(ExportFileError::OlderProgram { supported, agreed });
-        }
-        machine.restore(&mut state).map_err(io::Error::other)?;
-    }
-    export_file::read(path)
 }
 
 /// The file of a backup in progress. Reading it blocks.
@@ -236,13 +143,10 @@ struct BackupContent {
 
 impl Read for BackupContent {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.part.position() == self.part.get_ref().len() as u64
-            && let Some(parts) = &mut self.parts
-        {
-            let part = parts
-                .blocking_recv()
-                .ok_or(io::ErrorKind::UnexpectedEof)?
-                .map_err(io::Error::other)?;
+        let is_part_read = self.part.position() == self.part.get_ref().len() as u64;
+        if is_part_read && let Some(parts) = &mut self.parts {
+            let received = parts.blocking_recv().ok_or(io::ErrorKind::UnexpectedEof)?;
+            let part = received.map_err(io::Error::other)?;
             if part.is_empty() {
                 self.parts = None;
             }

@@ -3,8 +3,8 @@
 use super::error::GroupError;
 use super::handle::Host;
 use super::tasks;
-use crate::metrics_text::MetricsText;
-use crate::operations::prometheus::{write_counters, write_durations, write_values};
+use crate::metrics::Product;
+use crate::metrics::text::MetricsText;
 use driftless_host::{Health, HostRequest, State, Survey};
 use driftless_node::RequestError;
 use std::collections::BTreeSet;
@@ -59,8 +59,7 @@ impl Host {
                 seconds,
             );
         }
-        write_counters(&mut text, &metrics);
-        write_durations(&mut text, &metrics);
+        metrics.write(&mut text, Product::Library);
         Ok(text.finish())
     }
 
@@ -101,7 +100,7 @@ impl Host {
 
 #[rustfmt::skip]
 fn write_health(text: &mut MetricsText, health: &Health) {
-    write_values(text, "gauge", &[
+    text.gauges(&[
         ("driftless_whole", "1 if all groups and all hosts are whole.", health.is_whole().into()),
         ("driftless_groups", "Groups in the cluster.", health.groups as u64),
         ("driftless_groups_not_whole", "Groups that are not known to be whole.", health.problems.len() as u64),

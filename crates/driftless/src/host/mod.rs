@@ -34,6 +34,7 @@ mod group_service;
 mod groups;
 mod handle;
 mod health;
+mod import;
 mod inbox;
 mod local;
 mod log_thread;
@@ -49,7 +50,6 @@ mod streams;
 mod tables;
 mod tasks;
 mod thread_tracker;
-mod totals;
 mod view;
 mod workers;
 

@@ -1,7 +1,7 @@
 //! The state that the consensus thread of a host publishes, so that a lookup does not wake that thread.
 
 use super::member_handle::MemberHandle;
-use super::totals::Totals;
+use crate::metrics::Totals;
 use driftless_node::raft::{GroupId, Index};
 use std::collections::BTreeMap;
 use std::sync::Arc;

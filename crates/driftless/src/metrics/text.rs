@@ -1,6 +1,7 @@
 //! The writer of Prometheus' text format, version 0.0.4. The library and the server share it.
 
 use crate::metrics::{Histogram, PeerMetrics};
+use driftless_node::Status;
 use driftless_node::raft::NodeId;
 use std::collections::BTreeMap;
 use std::fmt::{Display, Write};
@@ -13,8 +14,35 @@ use std::fmt::{Display, Write};
 pub struct MetricsText(String);
 
 impl MetricsText {
+    /// The role of a member, and the positions of its log.
+    #[rustfmt::skip]
+    pub fn status(&mut self, status: &Status, leads: bool, is_learner: bool) {
+        let snapshot = status.snapshot.unwrap_or_default();
+        self.gauges(&[
+            ("etcd_server_has_leader", "1 if this member knows a leader.", status.leader.is_some().into()),
+            ("etcd_server_is_leader", "1 if this member is the leader.", leads.into()),
+            ("etcd_server_is_learner", "1 if this member is a learner.", is_learner.into()),
+            ("driftless_is_witness", "1 if this member is a witness.", status.is_witness.into()),
+            ("driftless_low_space", "1 while the disk is nearly full.", status.low_space.into()),
+            ("driftless_raft_term", "The current term.", status.term.0),
+            ("driftless_raft_first_index", "The first entry in the log.", status.first_index.0),
+            ("driftless_raft_last_index", "The last entry of the log.", status.last.index.0),
+            ("driftless_raft_durable_index", "The last entry that is durable on this member.", status.durable_index.0),
+            ("etcd_server_proposals_committed_total", "The commit index.", status.commit_index.0),
+            ("etcd_server_proposals_applied_total", "The last entry that this member has applied.", status.applied_index.0),
+            ("driftless_snapshot_index", "The last entry that the newest snapshot covers.", snapshot.index.0),
+        ]);
+    }
+
+    /// Writes a gauge for each name, help text and value.
+    pub(crate) fn gauges(&mut self, rows: &[(&str, &str, u64)]) {
+        for (name, help, value) in rows {
+            self.gauge(name, help, value);
+        }
+    }
+
     /// The counters that etcd has for each peer, with its labels.
-    pub fn peer_counters(&mut self, peers: &BTreeMap<NodeId, PeerMetrics>) {
+    pub(super) fn peer_counters(&mut self, peers: &BTreeMap<NodeId, PeerMetrics>) {
         let mut write = |name, help, label, value: fn(&PeerMetrics) -> u64| {
             self.head(name, "counter", help);
             for (peer, metrics) in peers {

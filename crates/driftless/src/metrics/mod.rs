@@ -1,5 +1,7 @@
 //! Metrics: updated by the node's threads with relaxed atomics, and read as plain data.
 
+pub(crate) mod text;
+
 use crate::links::contact::{ContactMeter, LinkRefusal, PeerContact};
 use driftless_node::codec::frame::HelloRefusal;
 use driftless_node::raft::NodeId;
@@ -7,87 +9,178 @@ use driftless_node::{Report, SnapshotDone};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, Ordering::Relaxed};
 use std::time::Duration;
+use text::MetricsText;
 
-/// The metrics of a node since its start.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct Metrics {
-    /// Syncs of files of the log and of snapshots.
-    pub fsyncs: u64,
-    /// Duration of each sync, in microseconds.
-    pub fsync_us: Histogram,
-    /// Bytes written to the disk.
-    pub disk_bytes_written: u64,
-    /// Number of records in each batch of the log.
-    pub records_per_turn: Histogram,
-    /// Number of messages in each batch of the consensus thread.
-    pub messages_per_turn: Histogram,
-    /// Commands from clients of this node.
-    pub proposals: u64,
-    /// Reads from clients of this node.
-    pub reads: u64,
-    /// Reads that this node answered by lease, as the leader.
-    pub reads_by_lease: u64,
+/// Declares each metric once. Its comment is also its help text.
+///
+/// A row is `FIELD: KIND`, and then the name for Prometheus if it has one. With `in Server`, only the server shows that
+/// name. With `(summed)`, a host shows the sum of its members.
+macro_rules! metrics {
+    ($(#[doc = $help:literal] $field:ident: $kind:ident $($name:literal $(in $only:ident)? $(($summed:ident))?)?,)*) => {
+        /// The metrics of a node since its start. Those whose names end in `_us` are in microseconds.
+        #[derive(Clone, Debug, Default, PartialEq, Eq)]
+        #[non_exhaustive]
+        pub struct Metrics {
+            $(#[doc = $help] pub $field: metrics!(@value $kind),)*
+            /// Syncs of files of the log and of snapshots.
+            pub fsyncs: u64,
+            /// Whether the disk has stopped responding.
+            pub is_disk_stalled: bool,
+            /// The metrics of each peer.
+            pub peers: BTreeMap<NodeId, PeerMetrics>,
+        }
+
+        /// The metrics that are being updated.
+        #[derive(Debug, Default)]
+        pub(crate) struct Counters {
+            $(pub(crate) $field: metrics!(@atomic $kind),)*
+            heartbeat_interval_us: u64,
+            is_disk_stalled: AtomicBool,
+            peers: Mutex<BTreeMap<NodeId, PeerCounters>>,
+        }
+
+        impl Counters {
+            /// The current values.
+            pub(crate) fn read(&self) -> Metrics {
+                let mut metrics = Metrics {
+                    $($field: self.$field.load(Relaxed),)*
+                    fsyncs: 0,
+                    is_disk_stalled: self.is_disk_stalled.load(Relaxed),
+                    peers: self.peers.lock().iter().map(|(id, it)| (*id, it.read())).collect(),
+                };
+                metrics.fsyncs = metrics.fsync_us.count();
+                metrics
+            }
+        }
+
+        impl Metrics {
+            /// Writes the metrics that `product` shows.
+            #[doc(hidden)]
+            pub fn write(&self, text: &mut MetricsText, product: Product) {
+                $($(if [$(Product::$only)?].iter().all(|only: &Product| *only == product) {
+                    text.$kind($name, $help.trim_start(), &self.$field);
+                })?)*
+                text.peer_counters(&self.peers);
+            }
+        }
+
+        /// The sums of the counters that each member of a host has.
+        #[derive(Clone, Copy, Default)]
+        pub(crate) struct Totals([u64; SUMMED.len()]);
+
+        const SUMMED: &[Summed] = &[$($($(metrics!(@$summed $field),)?)?)*];
+    };
+    (@value histogram) => { Histogram };
+    (@value $kind:ident) => { u64 };
+    (@atomic histogram) => { AtomicHistogram };
+    (@atomic $kind:ident) => { AtomicU64 };
+    (@summed $field:ident) => { Summed { counter: |it| &it.$field, metric: |it| &mut it.$field } };
+}
+
+metrics! {
+    /// Commands proposed at this member.
+    proposals: counter "driftless_proposals_total" (summed),
+    /// Commands that wait for their reply.
+    proposals_pending: gauge "etcd_server_proposals_pending",
+    /// Commands that were refused or timed out.
+    proposals_failed: counter "etcd_server_proposals_failed_total" (summed),
+    /// Linearizable reads at this member.
+    reads: counter "driftless_reads_total" (summed),
+    /// Linearizable reads that this member served by lease, as leader.
+    reads_by_lease: counter "driftless_reads_by_lease_total" in Server,
     /// Requests answered with an error.
-    pub refused: u64,
-    /// Commands that the state machine has applied.
-    pub applied: u64,
-    /// Elections that this member won.
-    pub elections_won: u64,
+    refused: counter,
+    /// Commands applied.
+    applied: counter "driftless_applied_total" (summed),
+    /// Batches that were applied outside of the consensus thread, because they could take long.
+    long_batches: counter "driftless_long_batches_total",
+    /// Number of messages in each batch of the consensus thread.
+    messages_per_turn: histogram,
+
     /// Changes of leader that this member has seen.
-    pub leader_changes: u64,
-    /// Frames written to peers.
-    pub frames_out: u64,
-    /// Bytes written to peers.
-    pub bytes_out: u64,
-    /// System calls that wrote frames.
-    pub writes_out: u64,
-    /// Frames read from peers.
-    pub frames_in: u64,
-    /// Bytes read from peers.
-    pub bytes_in: u64,
-    /// Links that were established, in both directions.
-    pub links_opened: u64,
-    /// Snapshots that were started.
-    pub snapshots_begun: u64,
-    /// Snapshots that were completed.
-    pub snapshots_saved: u64,
-    /// Snapshots that could not be written.
-    pub snapshots_failed: u64,
-    /// Snapshots that the state machine has loaded.
-    pub snapshots_loaded: u64,
-    /// Snapshots that peers have received from this member.
-    pub snapshots_sent: u64,
-    /// Snapshots that this member sent for its leader.
-    pub snapshots_sent_for_leader: u64,
-    /// Snapshot chunks sent to peers.
-    pub snapshot_chunks_sent: u64,
-    /// Snapshot chunks received from peers.
-    pub snapshot_chunks_received: u64,
-    /// Complete snapshots received from peers.
-    pub snapshots_received: u64,
-    /// Duration of each write to the log, including the sync, in microseconds.
-    pub commit_us: Histogram,
-    /// How late the node's timers ran, such as heartbeats, in microseconds.
-    pub timer_delay_us: Histogram,
-    /// How late this member began its heartbeats as the leader, in microseconds.
-    pub heartbeat_delay_us: Histogram,
-    /// The number of heartbeats that were at least 10 ms late.
-    pub late_heartbeats: u64,
+    leader_changes: counter "etcd_server_leader_changes_seen_total" (summed),
+    /// Elections won by this member.
+    elections_won: counter "driftless_elections_won_total" (summed),
+    /// Delay of consensus timers, such as heartbeats.
+    timer_delay_us: histogram "driftless_timer_delay_seconds",
+    /// Delay of the heartbeats that this member sent as the leader.
+    heartbeat_delay_us: histogram "driftless_heartbeat_delay_seconds" in Server,
+    /// Heartbeats that this member sent at least 10 ms late.
+    late_heartbeats: counter "driftless_late_heartbeats_total",
     /// Heartbeats that were late by more than their interval, counted for each follower.
-    pub missed_heartbeats: u64,
-    /// Batches that were applied on another thread, because they could take long.
-    pub long_batches: u64,
-    /// Commands of clients of this node that are waiting for their reply.
-    pub proposals_pending: u64,
-    /// Commands of clients of this node that failed.
-    pub proposals_failed: u64,
-    /// Whether the disk has stopped responding.
-    pub is_disk_stalled: bool,
-    /// The metrics of each peer.
-    pub peers: BTreeMap<NodeId, PeerMetrics>,
+    missed_heartbeats: counter "etcd_server_heartbeat_send_failures_total" in Server,
+
+    /// Time of each fsync.
+    fsync_us: histogram "etcd_disk_wal_fsync_duration_seconds",
+    /// Time to write and fsync a batch of entries.
+    commit_us: histogram "etcd_disk_backend_commit_duration_seconds",
+    /// Bytes written to the log and to snapshots.
+    disk_bytes_written: counter "etcd_disk_wal_write_bytes_total",
+    /// Number of records in each batch of the log.
+    records_per_turn: histogram,
+
+    /// Connections established with peers, in both directions.
+    links_opened: counter "driftless_peer_links_total",
+    /// Frames sent to peers.
+    frames_out: counter "driftless_peer_frames_sent_total" in Server,
+    /// Frames received from peers.
+    frames_in: counter "driftless_peer_frames_received_total" in Server,
+    /// System calls that wrote frames.
+    writes_out: counter "driftless_peer_writes_total" in Server,
+    /// Bytes written to peers.
+    bytes_out: counter,
+    /// Bytes read from peers.
+    bytes_in: counter,
+
+    /// Snapshots that were started.
+    snapshots_begun: counter,
+    /// Snapshots written.
+    snapshots_saved: counter "driftless_snapshots_saved_total" (summed),
+    /// Snapshots that could not be written.
+    snapshots_failed: counter "driftless_snapshots_failed_total" (summed),
+    /// Snapshots loaded, at start or from a peer.
+    snapshots_loaded: counter "driftless_snapshots_loaded_total" in Server,
+    /// Snapshots sent to peers completely.
+    snapshots_sent: counter "driftless_snapshots_sent_total" (summed),
+    /// Snapshots that this member sent for the leader.
+    snapshots_sent_for_leader: counter "driftless_snapshots_sent_for_leader_total" in Server,
+    /// Snapshot chunks sent to peers.
+    snapshot_chunks_sent: counter "driftless_snapshot_chunks_sent_total" in Server,
+    /// Snapshots received from peers completely.
+    snapshots_received: counter "driftless_snapshots_received_total" (summed),
+    /// Snapshot chunks received from peers.
+    snapshot_chunks_received: counter "driftless_snapshot_chunks_received_total" in Server,
+}
+
+/// The program that shows a page of metrics.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Product {
+    /// An application.
+    Library,
+    /// `driftless serve`.
+    Server,
+}
+
+/// A counter of each member of a host, and the metric with their sum.
+struct Summed {
+    counter: fn(&Counters) -> &AtomicU64,
+    metric: fn(&mut Metrics) -> &mut u64,
+}
+
+impl Totals {
+    pub(crate) fn add(&mut self, member: &Counters) {
+        for (total, summed) in self.0.iter_mut().zip(SUMMED) {
+            *total += (summed.counter)(member).load(Relaxed);
+        }
+    }
+
+    pub(crate) fn write_to(self, metrics: &mut Metrics) {
+        for (total, summed) in self.0.into_iter().zip(SUMMED) {
+            *(summed.metric)(metrics) = total;
+        }
+    }
 }
 
 /// The metrics of one peer.
@@ -145,54 +238,12 @@ impl AtomicHistogram {
         self.sum.fetch_add(value, Relaxed);
     }
 
-    fn read(&self) -> Histogram {
+    fn load(&self, order: Ordering) -> Histogram {
         Histogram {
-            buckets: self.buckets.iter().map(|bucket| bucket.load(Relaxed)).collect(),
-            sum: self.sum.load(Relaxed),
+            buckets: self.buckets.iter().map(|bucket| bucket.load(order)).collect(),
+            sum: self.sum.load(order),
         }
     }
-}
-
-/// The metrics that are being updated.
-#[derive(Debug, Default)]
-pub(crate) struct Counters {
-    pub(crate) fsync_us: AtomicHistogram,
-    pub(crate) disk_bytes_written: AtomicU64,
-    pub(crate) records_per_turn: AtomicHistogram,
-    pub(crate) messages_per_turn: AtomicHistogram,
-    pub(crate) proposals: AtomicU64,
-    pub(crate) reads: AtomicU64,
-    pub(crate) reads_by_lease: AtomicU64,
-    pub(crate) refused: AtomicU64,
-    pub(crate) applied: AtomicU64,
-    pub(crate) elections_won: AtomicU64,
-    pub(crate) leader_changes: AtomicU64,
-    pub(crate) frames_out: AtomicU64,
-    pub(crate) bytes_out: AtomicU64,
-    pub(crate) writes_out: AtomicU64,
-    pub(crate) frames_in: AtomicU64,
-    pub(crate) bytes_in: AtomicU64,
-    pub(crate) links_opened: AtomicU64,
-    pub(crate) snapshots_begun: AtomicU64,
-    pub(crate) snapshots_saved: AtomicU64,
-    pub(crate) snapshots_failed: AtomicU64,
-    pub(crate) snapshots_loaded: AtomicU64,
-    pub(crate) snapshots_sent: AtomicU64,
-    pub(crate) snapshots_sent_for_leader: AtomicU64,
-    pub(crate) snapshot_chunks_sent: AtomicU64,
-    pub(crate) snapshot_chunks_received: AtomicU64,
-    pub(crate) snapshots_received: AtomicU64,
-    pub(crate) commit_us: AtomicHistogram,
-    pub(crate) timer_delay_us: AtomicHistogram,
-    heartbeat_delay_us: AtomicHistogram,
-    late_heartbeats: AtomicU64,
-    missed_heartbeats: AtomicU64,
-    heartbeat_interval_us: u64,
-    pub(crate) long_batches: AtomicU64,
-    pub(crate) proposals_pending: AtomicU64,
-    pub(crate) proposals_failed: AtomicU64,
-    is_disk_stalled: AtomicBool,
-    peers: Mutex<BTreeMap<NodeId, PeerCounters>>,
 }
 
 #[derive(Debug, Default)]
@@ -317,50 +368,6 @@ impl Counters {
             add(&self.snapshots_sent_for_leader, u64::from(for_leader.is_some()));
         }
     }
-
-    /// The current values.
-    pub(crate) fn read(&self) -> Metrics {
-        let fsync_us = self.fsync_us.read();
-        Metrics {
-            fsyncs: fsync_us.count(),
-            fsync_us,
-            disk_bytes_written: self.disk_bytes_written.load(Relaxed),
-            records_per_turn: self.records_per_turn.read(),
-            messages_per_turn: self.messages_per_turn.read(),
-            proposals: self.proposals.load(Relaxed),
-            reads: self.reads.load(Relaxed),
-            reads_by_lease: self.reads_by_lease.load(Relaxed),
-            refused: self.refused.load(Relaxed),
-            applied: self.applied.load(Relaxed),
-            elections_won: self.elections_won.load(Relaxed),
-            leader_changes: self.leader_changes.load(Relaxed),
-            frames_out: self.frames_out.load(Relaxed),
-            bytes_out: self.bytes_out.load(Relaxed),
-            writes_out: self.writes_out.load(Relaxed),
-            frames_in: self.frames_in.load(Relaxed),
-            bytes_in: self.bytes_in.load(Relaxed),
-            links_opened: self.links_opened.load(Relaxed),
-            snapshots_begun: self.snapshots_begun.load(Relaxed),
-            snapshots_saved: self.snapshots_saved.load(Relaxed),
-            snapshots_failed: self.snapshots_failed.load(Relaxed),
-            snapshots_loaded: self.snapshots_loaded.load(Relaxed),
-            snapshots_sent: self.snapshots_sent.load(Relaxed),
-            snapshots_sent_for_leader: self.snapshots_sent_for_leader.load(Relaxed),
-            snapshot_chunks_sent: self.snapshot_chunks_sent.load(Relaxed),
-            snapshot_chunks_received: self.snapshot_chunks_received.load(Relaxed),
-            snapshots_received: self.snapshots_received.load(Relaxed),
-            commit_us: self.commit_us.read(),
-            timer_delay_us: self.timer_delay_us.read(),
-            heartbeat_delay_us: self.heartbeat_delay_us.read(),
-            late_heartbeats: self.late_heartbeats.load(Relaxed),
-            missed_heartbeats: self.missed_heartbeats.load(Relaxed),
-            long_batches: self.long_batches.load(Relaxed),
-            proposals_pending: self.proposals_pending.load(Relaxed),
-            proposals_failed: self.proposals_failed.load(Relaxed),
-            is_disk_stalled: self.is_disk_stalled.load(Relaxed),
-            peers: self.peers.lock().iter().map(|(id, peer)| (*id, peer.read())).collect(),
-        }
-    }
 }
 
 impl PeerCounters {
@@ -369,7 +376,7 @@ impl PeerCounters {
             failures: self.failures,
             bytes_out: self.contact.bytes_out.load(Relaxed),
             bytes_in: self.contact.bytes_in.load(Relaxed),
-            round_trip_us: self.round_trip_us.read(),
+            round_trip_us: self.round_trip_us.load(Relaxed),
             contact: self.contact.read(),
         }
     }
@@ -418,7 +425,7 @@ mod tests {
         for value in [0, 1, 2, 3, 4, 5, 8, 9, u64::from(u32::MAX)] {
             atomic.add(value);
         }
-        let histogram = atomic.read();
+        let histogram = atomic.load(Relaxed);
         // 0 1 | 2 | 3 4 | 5 8 | 9 | ... | the rest
         assert_eq!(histogram.buckets[..5], [2, 1, 2, 2, 1]);
         assert_eq!(histogram.buckets[BUCKETS - 1], 1);
