@@ -224,8 +224,8 @@ impl Ledger {
     ) -> Result<(), String> {
         let has_same_events = self.events.record(step.number, step.events)?;
         let Some(&(state, reply)) = self.steps.get(step.number as usize - 1) else {
-            (step.check_encodings)()?;
-            self.steps.push(((step.fingerprint)()?, step.reply));
+            (step.check_encodings)().map_err(|why| why.0)?;
+            self.steps.push(((step.fingerprint)().map_err(|why| why.0)?, step.reply));
             if let Some(Origin { session, sequence, .. }) = step.origin
                 && let Some(first) = self.applied.insert((session, sequence), step.number)
             {
@@ -270,7 +270,7 @@ impl<A: Backend> Workload<Typed<A>> for Callers<'_, A> {
         if id == NodeId(1) {
             driftless_node::Machine::enable_checks(&mut machine);
         }
-        inspected(machine, move |step| lock(&ledger).check(&step, &*invariant))
+        inspected(machine, move |step| Ok(lock(&ledger).check(&step, &*invariant)?))
     }
 
     fn process_ends(&mut self, id: NodeId, loses_power: bool) {

@@ -12,6 +12,7 @@ use crate::wal::Frames;
 use crate::writer::{Writer, check};
 use crate::{arrivals, export, schema};
 use driftless_machine::Snapshot;
+use driftless_typed::MemberError;
 use driftless_typed::{
     Backend, Behaviour, Conditions, Database, ExportJob, InDatabase, Outcome, Syncer, VisitRow,
 };
@@ -27,7 +28,7 @@ impl<D: SqlApp> Sqlite<D> {
     const PROGRAM: Program = Program { schema: D::SCHEMA, functions: D::FUNCTIONS };
 
     /// Closes the database, lets `change` work on its files, and opens it.
-    fn reopen(&mut self, change: fn(&Files) -> std::io::Result<()>) -> Result<(), String> {
+    fn reopen(&mut self, change: fn(&Files) -> std::io::Result<()>) -> Result<(), MemberError> {
         let files = self.files()?.clone();
         self.role = Role::Closed(Sql::closed());
         let opened =
@@ -46,7 +47,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
         Self::new(Role::Closed(Sql::closed()), None)
     }
 
-    fn open(&mut self, directory: Option<&Path>) -> Result<Option<Syncer>, String> {
+    fn open(&mut self, directory: Option<&Path>) -> Result<Option<Syncer>, MemberError> {
         schema::rehearse(Self::PROGRAM)?;
         if self.files.is_none() {
             let files =
@@ -60,7 +61,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
         Ok(is_durable.then(|| Arc::new(move || files.sync()) as Syncer))
     }
 
-    fn clear(&mut self) -> Result<(), String> {
+    fn clear(&mut self) -> Result<(), MemberError> {
         self.reopen(|files| {
             let aside = files.set_aside(Aside::WithoutPosition)?;
             log::warn!("the database has no position in the log, and is in {} until a snapshot replaces it", aside.display());
@@ -72,7 +73,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
         self.files.iter().for_each(|files| files.mark_as_damaged());
     }
 
-    fn rows(&self, visit: &mut VisitRow<'_>) -> Result<(), String> {
+    fn rows(&self, visit: &mut VisitRow<'_>) -> Result<(), MemberError> {
         let visited = self.own(|connection| {
             let mut statement =
                 connection.prepare("SELECT key, value FROM _driftless ORDER BY key")?;
@@ -92,7 +93,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
         self.version.is_some()
     }
 
-    fn begin(&mut self, behaviour: Behaviour) -> Result<(), String> {
+    fn begin(&mut self, behaviour: Behaviour) -> Result<(), MemberError> {
         self.writer_mut()?.begin(behaviour)
     }
 
@@ -100,7 +101,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
         D::is_failure(reply)
     }
 
-    fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), String> {
+    fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), MemberError> {
         self.writer_mut()?.migrate(version, conditions)
     }
 
@@ -109,7 +110,7 @@ impl<D: SqlApp> Database for Sqlite<D> {
         command: D::Command,
         context: &mut Context<'_, D>,
         conditions: Conditions,
-    ) -> Result<Outcome<Self>, String> {
+    ) -> Result<Outcome<Self>, MemberError> {
         let outcome = self.writer_mut()?.execute(
             conditions,
             |sql| D::apply(sql, command, context),
@@ -121,27 +122,29 @@ impl<D: SqlApp> Database for Sqlite<D> {
         Ok(outcome)
     }
 
-    fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), String> {
+    fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), MemberError> {
         self.writer()?.put(key, value)
     }
 
-    fn commit(&mut self) -> Result<(), String> {
+    fn commit(&mut self) -> Result<(), MemberError> {
         self.writer_mut()?.commit()
     }
 
-    fn abort(&mut self, why: String) -> Result<(), String> {
+    fn abort(&mut self, why: MemberError) -> Result<(), MemberError> {
         self.writer_mut()?.abort(why)
     }
 
-    fn bytes(&self) -> Result<u64, String> {
+    fn bytes(&self) -> Result<u64, MemberError> {
         let size = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
         self.own(|connection| connection.query_row(size, [], |row| row.get(0)))
-            .map_err(|error| error.to_string())
+            .map_err(|error| MemberError(error.to_string()))
     }
 
-    fn export(&self) -> Result<ExportJob, String> {
+    fn export(&self) -> Result<ExportJob, MemberError> {
         let view = self.frozen_view()?;
-        Ok(Box::new(move |key| export::write(view, key).map_err(|error| error.to_string())))
+        Ok(Box::new(move |key| {
+            export::write(view, key).map_err(|error| MemberError(error.to_string()))
+        }))
     }
 
     /// If no further connection can be opened, the writer's own serves the read.
@@ -151,35 +154,36 @@ impl<D: SqlApp> Database for Sqlite<D> {
         Some(Self::new(Role::View(view), self.files.clone()))
     }
 
-    fn check_read(&self) -> Result<(), String> {
+    fn check_read(&self) -> Result<(), MemberError> {
         check(self, self.files()?)
     }
 
-    fn snapshot(&self) -> Result<Box<dyn Snapshot>, String> {
+    fn snapshot(&self) -> Result<Box<dyn Snapshot>, MemberError> {
         let view = self.frozen_view()?;
         let pages =
             self.own(Frames::count).map_err(Into::into).and_then(|frames| Pages::of(view, frames));
-        Ok(Box::new(pages.map_err(|error| error.to_string())?))
+        Ok(Box::new(pages.map_err(|error| MemberError(error.to_string()))?))
     }
 
-    fn data_to_compare(&self) -> Result<Box<dyn Snapshot>, String> {
+    fn data_to_compare(&self) -> Result<Box<dyn Snapshot>, MemberError> {
         Ok(Box::new(Contents::of(self.frozen_view()?)))
     }
 
-    fn fingerprint(&self) -> Result<u64, String> {
-        self.own(contents::fingerprint).map_err(|error| error.to_string())
+    fn fingerprint(&self) -> Result<u64, MemberError> {
+        self.own(contents::fingerprint).map_err(|error| MemberError(error.to_string()))
     }
 
-    fn receive(&self, snapshot: &mut dyn Read, emptied: &[u8]) -> Result<(), String> {
+    fn receive(&self, snapshot: &mut dyn Read, emptied: &[u8]) -> Result<(), MemberError> {
         arrivals::receive(self.files()?, snapshot, emptied, Self::PROGRAM)
-            .map_err(|error| format!("the snapshot cannot become the database: {error}"))
+            .map_err(|error| format!("the snapshot cannot become the database: {error}").into())
     }
 
-    fn install(&mut self) -> Result<(), String> {
+    fn install(&mut self) -> Result<(), MemberError> {
         self.reopen(Files::install)
     }
 
-    fn check_file(file: &Path) -> Result<(), String> {
-        arrivals::check_existing(file, Self::PROGRAM).map_err(|error| error.to_string())
+    fn check_file(file: &Path) -> Result<(), MemberError> {
+        arrivals::check_existing(file, Self::PROGRAM)
+            .map_err(|error| MemberError(error.to_string()))
     }
 }

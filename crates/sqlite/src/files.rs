@@ -1,5 +1,6 @@
 //! The folder with a member's database.
 
+use driftless_typed::MemberError;
 use parking_lot::Mutex;
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
 use rusqlite::{Connection, OpenFlags};
@@ -124,8 +125,8 @@ impl Files {
         self.failure.lock().get_or_insert_with(|| why.to_string());
     }
 
-    pub(crate) fn check(&self) -> Result<(), String> {
-        self.failure.lock().clone().map_or(Ok(()), Err)
+    pub(crate) fn check(&self) -> Result<(), MemberError> {
+        self.failure.lock().clone().map_or(Ok(()), |why| Err(MemberError(why)))
     }
 
     /// Without the mark, the next process finds the damage again.

@@ -222,7 +222,7 @@ fn apply(
     behaviour: Behaviour,
     first: usize,
     steps: &[Step],
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, driftless_typed::MemberError> {
     writer.begin(behaviour)?;
     let mut outcomes = Vec::new();
     for (number, step) in (first as u64..).zip(steps) {

@@ -8,6 +8,7 @@ use crate::program::{Program, is_call_in_schema};
 use crate::reset::{numbered_columns, rename_random_columns, reset};
 use crate::sql::Sql;
 use crate::trouble::Trouble;
+use driftless_typed::MemberError;
 use driftless_typed::{Behaviour, Conditions, next_random};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
 use rusqlite::{Connection, OptionalExtension, Result};
@@ -37,13 +38,13 @@ pub(crate) fn history(connection: &Connection) -> Result<Vec<String>> {
 }
 
 /// Returns the version of a database with this history, unless `schema` would not have led to it.
-pub(crate) fn version_of(history: &[String], schema: &[&str]) -> Result<Option<u32>, String> {
+pub(crate) fn version_of(history: &[String], schema: &[&str]) -> Result<Option<u32>, MemberError> {
     let version = history.len().checked_sub(1);
     if let Some(version) = version.filter(|version| *version >= schema.len()) {
         return Err(format!(
             "the database needs version {version} of the program, and this is version {}: upgrade this member",
             schema.len() - 1
-        ));
+        ).into());
     }
 
     let is_same = |stored: &str, own: &str| stored.split_whitespace().eq(own.split_whitespace());
@@ -54,7 +55,7 @@ pub(crate) fn version_of(history: &[String], schema: &[&str]) -> Result<Option<u
             "entry {changed} of `SCHEMA` has changed since it ran, and it will not run again: append a new entry for \
              the change, and restore this text:\n{}",
             history[changed]
-        ));
+        ).into());
     }
     Ok(version.map(|version| version as u32))
 }
@@ -65,7 +66,7 @@ pub(crate) fn migrate(
     program: Program,
     version: u32,
     mut conditions: Conditions,
-) -> Result<(), String> {
+) -> Result<(), MemberError> {
     for next in sql.version.map_or(0, |done| done + 1)..=version {
         conditions.seed = next_random(&mut conditions.seed);
         run_migration(sql, program, next, conditions)
@@ -127,7 +128,7 @@ fn run_migration(
 }
 
 /// A database in memory with the whole schema. So a member with a wrong migration never reports its version.
-pub(crate) fn rehearse(program: Program) -> Result<Sql, String> {
+pub(crate) fn rehearse(program: Program) -> Result<Sql, MemberError> {
     let create = || -> crate::error::Result<Sql> {
         let sql = Sql::writing(Connection::open_in_memory()?)?;
         sql.use_release_03()?;

@@ -4,6 +4,7 @@ use crate::files::Files;
 use crate::sql::Sql;
 use crate::views::View;
 use crate::writer::Writer;
+use driftless_typed::MemberError;
 use std::fmt;
 use std::marker::PhantomData;
 use std::ops::Deref;
@@ -75,8 +76,8 @@ impl<D> Sqlite<D> {
         if let Role::Writer(writer) = &mut self.role { Ok(writer) } else { Err(NOT_OPEN) }
     }
 
-    pub(crate) fn frozen_view(&self) -> Result<View, String> {
+    pub(crate) fn frozen_view(&self) -> Result<View, MemberError> {
         let writer = self.writer()?;
-        writer.views.begin(&writer.sql, true).map_err(|error| error.to_string())
+        writer.views.begin(&writer.sql, true).map_err(|error| MemberError(error.to_string()))
     }
 }

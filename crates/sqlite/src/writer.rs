@@ -12,6 +12,8 @@ use crate::sql::Sql;
 use crate::trouble::{DataError, Trouble, UnclearError};
 use crate::views::Views;
 use crate::wal::Wal;
+use driftless_typed::CommandError;
+use driftless_typed::MemberError;
 use driftless_typed::{Behaviour, Conditions};
 use parking_lot::Mutex;
 use rusqlite::OpenFlags;
@@ -139,7 +141,7 @@ impl Writer {
     }
 
     /// Gives the connection the state that it has on all members, whenever they have started.
-    fn reset(&mut self) -> Result<(), String> {
+    fn reset(&mut self) -> Result<(), MemberError> {
         self.checked(self.sql.use_release_03().and_then(|()| self.sql.own(reset)))?;
         self.is_reset = true;
         self.batch.has_new_statistics = true;
@@ -159,7 +161,7 @@ impl Writer {
         self.wal.lock().as_ref().is_some_and(Wal::is_overgrown) && !self.views.has_frozen()
     }
 
-    pub(crate) fn begin(&mut self, behaviour: Behaviour) -> Result<(), String> {
+    pub(crate) fn begin(&mut self, behaviour: Behaviour) -> Result<(), MemberError> {
         self.files.check()?;
         self.sql.take_trouble();
         self.checked(self.sql.recover_from_interrupt())?;
@@ -170,12 +172,16 @@ impl Writer {
         Ok(())
     }
 
-    pub(crate) fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), String> {
+    pub(crate) fn migrate(
+        &mut self,
+        version: u32,
+        conditions: Conditions,
+    ) -> Result<(), MemberError> {
         if self.sql.version >= Some(version) {
             return Ok(());
         }
         if let Some(DataError(why)) = self.batch.doomed.get(&conditions.step) {
-            return Err(schema::failed_migration(version, why));
+            return Err(schema::failed_migration(version, why).into());
         }
 
         self.update_largest_row_ids()?;
@@ -194,10 +200,11 @@ impl Writer {
         conditions: Conditions,
         command: impl FnOnce(&Sql) -> crate::error::Result<T>,
         is_failure: fn(&T) -> bool,
-    ) -> Result<Result<T, String>, String> {
+    ) -> Result<Result<T, CommandError>, MemberError> {
         if let Some(DataError(why)) = self.batch.doomed.get(&conditions.step) {
-            return Ok(Err(why.clone()));
+            return Ok(Err(CommandError(why.clone())));
         }
+
         self.checked(self.sql.execute_own("/* own */ SAVEPOINT command", []))?;
         self.update_largest_row_ids()?;
 
@@ -210,6 +217,7 @@ impl Writer {
             }
             Ok(reply)
         });
+        // The application may have ignored an error of this machine. Only after this check is `outcome` the same on all members.
         check(&self.sql, &self.files)?;
 
         if outcome.as_ref().map_or(true, is_failure) {
@@ -229,7 +237,7 @@ impl Writer {
         if upkeep.has_analyzed {
             self.reset()?;
         }
-        Ok(outcome.map_err(|error| error.to_string()))
+        Ok(outcome.map_err(|error| CommandError(error.to_string())))
     }
 
     fn find_largest_row_ids(&self) -> rusqlite::Result<()> {
@@ -239,7 +247,7 @@ impl Writer {
     }
 
     /// The previous step may have deleted such a row, or renamed its table. No step can add one.
-    fn update_largest_row_ids(&self) -> Result<(), String> {
+    fn update_largest_row_ids(&self) -> Result<(), MemberError> {
         if self.sql.watch.lock().tables_with_largest_row_id.is_empty() {
             return Ok(());
         }
@@ -256,7 +264,7 @@ impl Writer {
         Ok(())
     }
 
-    pub(crate) fn put(&self, key: &[u8], value: Option<&[u8]>) -> Result<(), String> {
+    pub(crate) fn put(&self, key: &[u8], value: Option<&[u8]>) -> Result<(), MemberError> {
         self.checked(match value {
             Some(value) => self
                 .sql
@@ -265,7 +273,8 @@ impl Writer {
         })
     }
 
-    pub(crate) fn commit(&mut self) -> Result<(), String> {
+    pub(crate) fn commit(&mut self) -> Result<(), MemberError> {
+        assert!(self.batch.step.is_none(), "a step that has not ended aborts its batch");
         self.checked(self.sql.execute_own("/* own */ COMMIT", []))?;
         let batch = std::mem::take(&mut self.batch);
         if batch.uses_only_memory {
@@ -288,7 +297,7 @@ impl Writer {
     }
 
     /// Undoes the batch that has failed with `why`. Returns the cause, unless another attempt can succeed.
-    pub(crate) fn abort(&mut self, why: String) -> Result<(), String> {
+    pub(crate) fn abort(&mut self, why: MemberError) -> Result<(), MemberError> {
         let trouble = self.sql.take_trouble();
         let undone = self
             .sql
@@ -321,11 +330,11 @@ impl Writer {
         if is_new { Ok(()) } else { Err(why) }
     }
 
-    fn judge_index_error(&self, why: &str) -> Result<DataError, String> {
+    fn judge_index_error(&self, why: &str) -> Result<DataError, MemberError> {
         self.sql.judge_index_error(why).map_err(|trouble| report(&trouble, &self.files))
     }
 
-    fn await_space(&mut self, why: String) -> Result<(), String> {
+    fn await_space(&mut self, why: MemberError) -> Result<(), MemberError> {
         if self.batch.on_full_disk == FULL_DISK_ATTEMPTS {
             return Err(why);
         }
@@ -336,9 +345,9 @@ impl Writer {
     }
 
     /// Fails with the trouble that the connection has met, if any, and otherwise returns `result`.
-    pub(crate) fn checked<T>(&self, result: Result<T, impl ToString>) -> Result<T, String> {
+    pub(crate) fn checked<T>(&self, result: Result<T, impl ToString>) -> Result<T, MemberError> {
         check(&self.sql, &self.files)?;
-        result.map_err(|error| error.to_string())
+        result.map_err(|error| MemberError(error.to_string()))
     }
 }
 
@@ -351,15 +360,15 @@ impl Drop for Writer {
 }
 
 /// Fails if `sql` has met trouble.
-pub(crate) fn check(sql: &Sql, files: &Files) -> Result<(), String> {
+pub(crate) fn check(sql: &Sql, files: &Files) -> Result<(), MemberError> {
     sql.trouble().map_or(Ok(()), |trouble| Err(report(&trouble, files)))
 }
 
-/// Returns the message. Damage also ends the writer, and lets the next process replace the database.
-fn report(trouble: &Trouble, files: &Files) -> String {
+/// Damage also ends the writer, and lets the next process replace the database.
+fn report(trouble: &Trouble, files: &Files) -> MemberError {
     if trouble.is_damage() {
         files.mark_as_damaged();
         files.fail(trouble);
     }
-    trouble.to_string()
+    MemberError(trouble.to_string())
 }

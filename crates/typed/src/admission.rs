@@ -52,7 +52,10 @@ fn check<A: BackendTypes>(
     };
     // A client numbers its plain calls itself, and confirms their replies.
     let has_id = origin.is_some_and(|origin| origin.done_below == 0);
-    let hash = has_id.then(|| fingerprint(decoded)).transpose().map_err(CallError::Invalid)?;
+    let hash = has_id
+        .then(|| fingerprint(decoded))
+        .transpose()
+        .map_err(|why| CallError::Invalid(why.0))?;
     Ok(Admitted {
         entry: entry(None),
         entry_with_fingerprint: hash.map(|hash| entry(Some(hash))),

@@ -4,6 +4,7 @@
 //! (`in_memory.rs`) and a database (`in_database/`).
 
 use crate::backend_types::BackendTypes;
+use crate::failures::MemberError;
 use crate::replica::{Execute, Output, Replica};
 use crate::state::State;
 use driftless_machine::internal::ExportedState;
@@ -30,7 +31,7 @@ pub enum Purpose {
     Comparison,
 }
 
-/// Keeps the state `A`. An error of type `String` means that the member cannot continue.
+/// Keeps the state `A`.
 pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     /// The disk of a member in a simulation.
     type TestDisk: TestDisk<A>;
@@ -50,17 +51,17 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     }
 
     /// Fails if the read that has just ended has met a failure of this machine.
-    fn check_read(_: &A) -> Result<(), String> {
+    fn check_read(_: &A) -> Result<(), MemberError> {
         Ok(())
     }
 
     /// See [`Abilities::check_database`](driftless_machine::internal::Abilities::check_database).
-    fn check_database(_: &Path) -> Result<(), String> {
+    fn check_database(_: &Path) -> Result<(), MemberError> {
         Err("this application keeps its state in a struct".into())
     }
 
     /// See [`Abilities::export`](driftless_machine::internal::Abilities::export).
-    fn export(_: &State<A>) -> Result<Option<ExportedState>, String> {
+    fn export(_: &State<A>) -> Result<Option<ExportedState>, MemberError> {
         Ok(None)
     }
 
@@ -69,7 +70,7 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
         &mut self,
         _state: &Arc<State<A>>,
         _directory: Option<&Path>,
-    ) -> Result<Durable, String> {
+    ) -> Result<Durable, MemberError> {
         Ok(Durable::default())
     }
 
@@ -96,7 +97,7 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     fn freeze(&mut self, state: &Arc<State<A>>, purpose: Purpose) -> Box<dyn Snapshot>;
 
     /// Replaces the state. If a read of `snapshot` fails, nothing is changed.
-    fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), String>;
+    fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), MemberError>;
 }
 
 /// The storage in which a simulated member keeps its state `A` across restarts.

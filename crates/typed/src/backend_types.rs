@@ -2,6 +2,7 @@
 
 use crate::agenda::AgreedTime;
 use crate::error::CallError;
+use crate::failures::CommandError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -54,4 +55,4 @@ pub struct Rules<C> {
 }
 
 /// The reply to a command, or the error for its caller. A command with an error has no effect.
-pub type Outcome<A> = Result<<A as BackendTypes>::Reply, String>;
+pub type Outcome<A> = Result<<A as BackendTypes>::Reply, CommandError>;

@@ -2,6 +2,7 @@
 
 use crate::encoding::{decode_tolerantly, encode, encode_reply};
 use crate::error::CallError;
+use crate::failures::EncodingError;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -204,14 +205,14 @@ impl ResultBuffers {
 }
 
 /// Encodes a result with a value.
-pub fn succeeded(value: &impl Serialize) -> Result<Bytes, String> {
+pub fn succeeded(value: &impl Serialize) -> Result<Bytes, EncodingError> {
     succeeded_in(value, &mut ResultBuffers::new(1))
 }
 
 pub(crate) fn succeeded_in(
     value: &impl Serialize,
     buffers: &mut ResultBuffers,
-) -> Result<Bytes, String> {
+) -> Result<Bytes, EncodingError> {
     encode(value, buffers.begin_value())?;
     Ok(take_result(buffers))
 }
@@ -220,7 +221,7 @@ pub(crate) fn succeeded_in(
 pub(crate) fn replied_in(
     reply: &impl Serialize,
     buffers: &mut ResultBuffers,
-) -> Result<(Bytes, u64), String> {
+) -> Result<(Bytes, u64), EncodingError> {
     let digest = encode_reply(reply, buffers.begin_value())?;
     Ok((take_result(buffers), digest))
 }

@@ -7,6 +7,7 @@
 //! After a restore or a recovery, the same numbers belong to other steps. So a subscriber also has the
 //! *mark* of its position: the stamp of the last tick before it.
 
+use crate::failures::EncodingError;
 use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
@@ -34,7 +35,7 @@ pub struct Emitted {
     /// The event's topic.
     pub topic: Bytes,
     /// The encoded event and, if it is checked, its fingerprint; or why it cannot be encoded.
-    pub content: Result<(Bytes, u64), String>,
+    pub content: Result<(Bytes, u64), EncodingError>,
 }
 
 /// The events of one topic, from the position of a cursor on.
@@ -419,7 +420,7 @@ mod tests {
                         )
                         .into();
                         let content = (random.u8(..) > 2).then_some((event, 0));
-                        let content = content.ok_or(String::new());
+                        let content = content.ok_or(EncodingError(String::new()));
                         Emitted { step, topic: topic(random).into(), content }
                     })
                     .collect();

@@ -6,6 +6,7 @@ use crate::backend_types::BackendQueries;
 use crate::encoding::{decode_request, decode_tolerantly};
 use crate::entry::{Entry, succeeded};
 use crate::error::CallError;
+use crate::failures::MemberError;
 use crate::interrupt::Stopwatch;
 use crate::panics::catching;
 use crate::reader::Reader;
@@ -91,7 +92,7 @@ impl<A: Backend> Typed<A> {
             }
             Err(failure) => {
                 state.facts.lock().failure = Some(failure.why.clone());
-                *locked = Err(failure.why.clone());
+                *locked = Err(MemberError(failure.why.clone()));
                 self.failure = Some(failure);
                 Replies::default()
             }
@@ -178,7 +179,7 @@ impl<A: Backend> Default for Typed<A> {
 /// Calls `inspect` after each command and timer. Its error stops the member.
 pub fn inspected<A: Backend>(
     machine: Typed<A>,
-    inspect: impl Fn(Step<'_, A>) -> Result<(), String> + Send + 'static,
+    inspect: impl Fn(Step<'_, A>) -> Result<(), MemberError> + Send + 'static,
 ) -> Typed<A> {
     Typed { inspect: Some(Box::new(inspect)), ..machine }
 }
@@ -217,7 +218,7 @@ impl<A: Backend> StateMachine for Typed<A> {
                 return durable;
             }
             Ok(_) => {}
-            Err(why) => self.failure = Some(Failure { command: None, why }),
+            Err(MemberError(why)) => self.failure = Some(Failure { command: None, why }),
         }
         Durable::default()
     }
@@ -277,7 +278,7 @@ impl<A: Backend> StateMachine for Typed<A> {
 
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError> {
         let mut snapshot = Watched { snapshot, error: None };
-        let Err(why) = self.store.restore(&self.reader.state, &mut snapshot) else {
+        let Err(MemberError(why)) = self.store.restore(&self.reader.state, &mut snapshot) else {
             self.note_loaded_state();
             return Ok(());
         };

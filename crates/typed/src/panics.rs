@@ -2,22 +2,23 @@
 
 use crate::encoding::printable;
 use crate::error::CallError;
+use crate::failures::Panic;
 use std::any::Any;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 thread_local!(static COMMAND: Cell<Option<usize>> = const { Cell::new(None) });
 
-/// Runs code of the application. Returns the message of its panic.
-pub(crate) fn catching<T>(work: impl FnOnce() -> T) -> Result<T, String> {
-    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| panic_message(&*panic))
+/// Runs code of the application.
+pub(crate) fn catching<T>(work: impl FnOnce() -> T) -> Result<T, Panic> {
+    catch_unwind(AssertUnwindSafe(work)).map_err(|panic| Panic(panic_message(&*panic)))
 }
 
 /// Runs code of the application that changes nothing, for a request.
 pub(crate) fn refusing_panics<T>(
     work: impl FnOnce() -> Result<T, CallError>,
 ) -> Result<T, CallError> {
-    catching(work).map_err(|message| refusal_for_panic(&message))?
+    catching(work).map_err(|Panic(message)| refusal_for_panic(&message))?
 }
 
 /// The error for a request on which the application has panicked.

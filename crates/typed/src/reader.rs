@@ -119,7 +119,7 @@ impl<A: Backend> Reader<A> {
     fn read_noting_view<T>(&self, read: impl FnOnce(&A, bool) -> T) -> Result<T, CallError> {
         let checked = |app: &A, has_view| {
             let result = read(app, has_view);
-            A::Store::check_read(app).map(|()| result).map_err(|why| failed(&why, false))
+            A::Store::check_read(app).map(|()| result).map_err(|why| failed(&why.0, false))
         };
         let begun = self.state.read(|replica| match A::Store::view(&replica.app) {
             Some(view) => Continue((checked, view)),

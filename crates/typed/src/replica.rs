@@ -7,6 +7,8 @@ use crate::encoding::{encode_checked, fingerprint};
 use crate::entry::{ClientAddress, Entry, Origin, ResultBuffers};
 use crate::entry::{failed, replied_in, succeeded_in};
 use crate::error::CallError;
+use crate::failures::CommandError;
+use crate::failures::MemberError;
 use crate::feed::{Emitted, Feed, Held};
 use crate::panics::{applying, catching};
 use crate::sessions::{Fingerprint, Sessions};
@@ -39,23 +41,23 @@ pub struct Replica<A: BackendTypes> {
     pub(crate) app: A,
 }
 
-/// Calls the application `A`. An error means that the member cannot continue.
+/// Calls the application `A`.
 pub trait Execute<A: BackendTypes> {
     /// Applies the entry with which the cluster begins, which version `writer` has encoded.
-    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), String>;
+    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), MemberError>;
 
     /// Calls the application.
     fn execute(
         app: &mut A,
         command: A::Command,
         context: &mut Context<'_, A>,
-    ) -> Result<Outcome<A>, String>;
+    ) -> Result<Outcome<A>, MemberError>;
 
     /// A hash of the application's state, for the simulator.
-    fn fingerprint(app: &A) -> Result<u64, String>;
+    fn fingerprint(app: &A) -> Result<u64, MemberError>;
 
     /// Fails unless `replica` would be restored as it is now.
-    fn check_stored(replica: &Replica<A>) -> Result<(), String>;
+    fn check_stored(replica: &Replica<A>) -> Result<(), MemberError>;
 }
 
 /// The result of one call of `apply`, for the checks of the simulator.
@@ -65,7 +67,7 @@ pub struct Step<'a, A> {
     /// The state after the call.
     pub app: &'a A,
     /// Returns a hash of that state.
-    pub fingerprint: &'a dyn Fn() -> Result<u64, String>,
+    pub fingerprint: &'a dyn Fn() -> Result<u64, MemberError>,
     /// The request of a client that it belongs to, unless the command has failed.
     pub origin: Option<Origin>,
     /// The fingerprint of the reply.
@@ -73,10 +75,10 @@ pub struct Step<'a, A> {
     /// The events that the call has emitted.
     pub events: &'a [Emitted],
     /// Fails unless the reply and the whole state are decoded as they were encoded.
-    pub check_encodings: &'a dyn Fn() -> Result<(), String>,
+    pub check_encodings: &'a dyn Fn() -> Result<(), MemberError>,
 }
 
-pub(crate) type Inspect<A> = dyn Fn(Step<'_, A>) -> Result<(), String> + Send;
+pub(crate) type Inspect<A> = dyn Fn(Step<'_, A>) -> Result<(), MemberError> + Send;
 
 /// The output of a batch, besides the new state.
 pub struct Output<'a, A> {
@@ -167,12 +169,12 @@ impl<A: BackendTypes> Replica<A> {
         let applied = applied.unwrap_or_else(|message| {
             let is_command = command.is_some_and(|command| command < entries.len());
             let what = if is_command { "its command" } else { "a timer" };
-            Err(format!(
+            Err(MemberError(format!(
                 "`apply` has panicked on {what} ({message}): fix the program so that it handles \
                  this case, and restart the member, which then replays the log"
-            ))
+            )))
         });
-        applied.map_err(|why| Failure { command, why })
+        applied.map_err(|MemberError(why)| Failure { command, why })
     }
 
     /// Advances the time, and fires the timers that are due.
@@ -180,7 +182,7 @@ impl<A: BackendTypes> Replica<A> {
         &mut self,
         tick: Tick,
         output: &mut Output<'_, A>,
-    ) -> Result<(), String> {
+    ) -> Result<(), MemberError> {
         self.agenda.advance(tick);
         output.feed.inspect(|feed| feed.mark(self.steps, self.agenda.stamp()));
         output.held.iter_mut().for_each(|held| held.marks.push((self.steps, self.agenda.stamp())));
@@ -196,7 +198,7 @@ impl<A: BackendTypes> Replica<A> {
         &mut self,
         entry: &[u8],
         output: &mut Output<'_, A>,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, MemberError> {
         let now_us = micros(self.agenda.elapsed());
         match Entry::decode(entry).ok_or_else(|| foreign("command"))? {
             Entry::Command { writer, origin, fingerprint, command } => {
@@ -209,7 +211,7 @@ impl<A: BackendTypes> Replica<A> {
                 let command = decode::<A, _>(Stored::Command, command, writer)?;
                 let encoded = match self.step::<E>(command, (None, origin), output)? {
                     Ok(reply) => replied_in(&reply, &mut output.buffers),
-                    Err(why) => Ok((failed(&CallError::Failed(why)), FAILED_DIGEST)),
+                    Err(CommandError(why)) => Ok((failed(&CallError::Failed(why)), FAILED_DIGEST)),
                 };
                 let result = match encoded {
                     Ok((result, digest)) => {
@@ -234,7 +236,7 @@ impl<A: BackendTypes> Replica<A> {
                     // Random, so that a request for another cluster finds no session here.
                     let id = self.agenda.random();
                     if self.sessions.open(id, now_us, timeout_us, is_plain) {
-                        return succeeded_in(&id, &mut output.buffers);
+                        return Ok(succeeded_in(&id, &mut output.buffers)?);
                     }
                 }
             }
@@ -242,11 +244,11 @@ impl<A: BackendTypes> Replica<A> {
                 if !std::mem::replace(&mut self.has_begun, true) {
                     E::begin(self, writer, state)?;
                 }
-                succeeded_in(&(), &mut output.buffers)
+                Ok(succeeded_in(&(), &mut output.buffers)?)
             }
             Entry::Announce(address) => {
                 self.addresses.insert(address.member, address);
-                succeeded_in(&(), &mut output.buffers)
+                Ok(succeeded_in(&(), &mut output.buffers)?)
             }
         }
     }
@@ -257,7 +259,7 @@ impl<A: BackendTypes> Replica<A> {
         command: A::Command,
         (timer, origin): (Option<TimerId>, Option<Origin>),
         output: &mut Output<'_, A>,
-    ) -> Result<Outcome<A>, String> {
+    ) -> Result<Outcome<A>, MemberError> {
         let mut context = Context {
             agenda: &mut self.agenda,
             version: self.version,
@@ -273,7 +275,7 @@ impl<A: BackendTypes> Replica<A> {
         self.has_begun = true;
         let Some(sum) = &mut output.hash else { return Ok(outcome) };
         let hash = outcome.as_ref().map_or(FAILED_DIGEST, |reply| fingerprint(reply).unwrap_or(0));
-        let emitted = events.iter().map(|it| (&it.topic, it.content.as_ref().map(|it| it.1)));
+        let emitted = events.iter().map(|it| (&it.topic, it.content.as_ref().map(|it| it.1).ok()));
         *sum = fingerprint(&(*sum, hash, emitted.collect::<Vec<_>>()))?;
         if let Some(inspect) = output.inspect {
             let check_encodings = &|| {

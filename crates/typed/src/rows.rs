@@ -1,9 +1,10 @@
 //! The keys under which a database stores the library's part of the state (`docs/contributors/typed-format.md`).
 
+use crate::failures::MemberError;
 use bytes::Buf;
 
 /// Writes a row, or deletes it if it has no value.
-pub(crate) type Put<'a> = dyn FnMut(Key, Option<&[u8]>) -> Result<(), String> + 'a;
+pub(crate) type Put<'a> = dyn FnMut(Key, Option<&[u8]>) -> Result<(), MemberError> + 'a;
 
 /// The key of a row. Rows are read in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -4,6 +4,7 @@ use crate::agenda::AgreedTime;
 use crate::backend_types::BackendTypes;
 use crate::entry::ClientAddress;
 use crate::error::{CallError, unavailable};
+use crate::failures::MemberError;
 use crate::feed::Feed;
 use crate::interrupt::{Interrupt, Stopwatch};
 use crate::replica::Replica;
@@ -17,7 +18,7 @@ use std::time::Duration;
 /// The parts of a machine that it shares with its readers.
 pub struct State<A: BackendTypes> {
     /// After a failure has left the state half changed, this is the cause.
-    replica: RecursiveRwLock<Result<Replica<A>, String>>,
+    replica: RecursiveRwLock<Result<Replica<A>, MemberError>>,
     /// A thread holds this while it waits for `replica`, whose readers could otherwise delay a command for ever.
     turn: Mutex<()>,
     pub(crate) feed: Arc<Feed>,
@@ -66,10 +67,10 @@ impl<A: BackendTypes> State<A> {
         let turn = (!outer.0).then(|| self.turn.lock());
         let replica = self.replica.read();
         drop(turn);
-        replica.as_ref().map(read).map_err(|why| failed(why, false))
+        replica.as_ref().map(read).map_err(|why| failed(&why.0, false))
     }
 
-    pub(crate) fn write(&self) -> RecursiveRwLockWriteGuard<'_, Result<Replica<A>, String>> {
+    pub(crate) fn write(&self) -> RecursiveRwLockWriteGuard<'_, Result<Replica<A>, MemberError>> {
         let _turn = self.turn.lock();
         self.replica.write()
     }

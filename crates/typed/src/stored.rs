@@ -2,6 +2,7 @@
 
 use crate::backend_types::BackendTypes;
 use crate::encoding::{Undecodable, UnknownField, UnknownFields, decode_stored};
+use crate::failures::MemberError;
 use serde::de::DeserializeOwned;
 use std::cmp::Ordering;
 use std::fmt;
@@ -21,7 +22,7 @@ pub(crate) fn decode<A: BackendTypes, T: DeserializeOwned>(
     what: Stored,
     bytes: &[u8],
     writer: u32,
-) -> Result<T, String> {
+) -> Result<T, MemberError> {
     let unknown_fields = match writer.cmp(&A::RULES.version) {
         Ordering::Less => UnknownFields::SkipOnly(A::RULES.dropped_fields),
         // The new fields of a state have no effect before the members agree on their version.
@@ -29,20 +30,20 @@ pub(crate) fn decode<A: BackendTypes, T: DeserializeOwned>(
         Ordering::Equal | Ordering::Greater => UnknownFields::Refuse,
     };
     decode_stored(bytes, unknown_fields)
-        .map_err(|error| explain(what, &error, writer, A::RULES.version))
+        .map_err(|error| explain(what, &error, writer, A::RULES.version).into())
 }
 
-pub(crate) fn foreign(what: &str) -> String {
-    format!(
+pub(crate) fn foreign(what: &str) -> MemberError {
+    MemberError(format!(
         "the {what} is not one of a typed state machine, or needs a newer version of Driftless: run \
          the program that wrote it"
-    )
+    ))
 }
 
-pub(crate) fn needs_newer_program(what: &str, needed: u32, own: u32) -> String {
-    format!(
+pub(crate) fn needs_newer_program(what: &str, needed: u32, own: u32) -> MemberError {
+    MemberError(format!(
         "the {what} needs version {needed} of the program, and this is version {own}: upgrade this member"
-    )
+    ))
 }
 
 #[cold]

@@ -165,7 +165,7 @@ pub(crate) async fn answer(
 
 async fn write(stream: &mut (impl AsyncWrite + Unpin), value: &impl Serialize) -> io::Result<()> {
     let mut body = Vec::new();
-    encode(value, &mut body).map_err(invalid)?;
+    encode(value, &mut body).map_err(|why| invalid(why.0))?;
     stream.write_all(&[&MAGIC[..], &(body.len() as u32).to_le_bytes(), &body].concat()).await?;
     stream.flush().await
 }
@@ -177,7 +177,7 @@ async fn read<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io:
     }
     let mut body = vec![0; length as usize];
     stream.read_exact(&mut body).await?;
-    decode_tolerantly(&body).map_err(invalid)
+    decode_tolerantly(&body).map_err(|why| invalid(why.0))
 }
 
 fn invalid(why: impl Into<String>) -> io::Error {

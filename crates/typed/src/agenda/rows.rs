@@ -1,6 +1,7 @@
 //! The timers as rows of a database, and the undoing of a command that has failed.
 
 use super::{Agenda, TimerId};
+use crate::failures::MemberError;
 use crate::rows::{Key, Put};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -42,9 +43,9 @@ impl<C> Agenda<C> {
     /// Writes the rows that have changed since the last call.
     pub(crate) fn put_changes(
         &mut self,
-        encode: impl Fn(&C) -> Result<Vec<u8>, String>,
+        encode: impl Fn(&C) -> Result<Vec<u8>, MemberError>,
         put: &mut Put<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), MemberError> {
         for (timer, _) in self.changes.as_mut().expect(IN_DATABASE).drain(..) {
             let value = self.timers.get(&timer).map(&encode).transpose()?;
             put(Key::Timer(timer.0, timer.1), value.as_deref())?;

@@ -3,6 +3,7 @@
 use super::error::Error;
 use super::reader::{Reader, Token};
 use super::{EXTENSION, NIL, SOME};
+use crate::failures::EncodingError;
 use serde::Deserialize;
 use serde::de::value::{
     BorrowedBytesDeserializer, BorrowedStrDeserializer, I8Deserializer, SeqAccessDeserializer,
@@ -49,8 +50,8 @@ impl<'de> Decoder<'de> {
         Self { reader, mode, levels_left: levels, last_text: "", owner: "" }
     }
 
-    pub(super) fn decode<T: Deserialize<'de>>(&mut self) -> Result<T, String> {
-        T::deserialize(self).map_err(|error| error.to_string())
+    pub(super) fn decode<T: Deserialize<'de>>(&mut self) -> Result<T, EncodingError> {
+        T::deserialize(self).map_err(|error| EncodingError(error.to_string()))
     }
 
     /// Decodes something that is one level deeper.

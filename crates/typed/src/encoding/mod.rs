@@ -12,6 +12,7 @@ mod reader;
 mod writer;
 
 use crate::error::CallError;
+use crate::failures::EncodingError;
 use decoder::{Decoder, Mode};
 use encoder::Encoder;
 pub(crate) use error::UnknownField;
@@ -46,18 +47,24 @@ pub struct Summary {
 }
 
 /// Appends `value` to `out`. After an error, `out` is unchanged.
-pub fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> Result<(), String> {
+pub fn encode(value: &impl Serialize, out: &mut Vec<u8>) -> Result<(), EncodingError> {
     run(value, Writer::new(Some(out)).without_fingerprint(), STORED_LEVELS_MAX).map(drop)
 }
 
 /// Like [`encode`]. Returns a hash of the reply that does not depend on the order of any list, because a reply often
 /// lists the keys of a `HashMap`.
-pub(crate) fn encode_reply(reply: &impl Serialize, out: &mut Vec<u8>) -> Result<u64, String> {
+pub(crate) fn encode_reply(
+    reply: &impl Serialize,
+    out: &mut Vec<u8>,
+) -> Result<u64, EncodingError> {
     run(reply, Writer::new(Some(out)).for_reply(), STORED_LEVELS_MAX).map(|it| it.fingerprint)
 }
 
 /// Appends `value` to `out`, and summarizes it in the same pass. After an error, `out` is unchanged.
-pub fn encode_summarized(value: &impl Serialize, out: &mut Vec<u8>) -> Result<Summary, String> {
+pub fn encode_summarized(
+    value: &impl Serialize,
+    out: &mut Vec<u8>,
+) -> Result<Summary, EncodingError> {
     run(value, Writer::new(Some(out)), STORED_LEVELS_MAX)
 }
 
@@ -66,7 +73,7 @@ pub fn encode_summarized(value: &impl Serialize, out: &mut Vec<u8>) -> Result<Su
 pub fn encode_checked<T: Serialize + DeserializeOwned>(
     value: &T,
     out: &mut Vec<u8>,
-) -> Result<(), String> {
+) -> Result<(), EncodingError> {
     encode_checked_within(value, out, STORED_LEVELS_MAX).map(drop)
 }
 
@@ -83,28 +90,29 @@ pub(crate) fn encode_and_decode_request<T: Serialize + DeserializeOwned>(
     request: &T,
     out: &mut Vec<u8>,
 ) -> Result<T, CallError> {
-    encode_checked_within(request, out, REQUEST_LEVELS_MAX).map_err(CallError::Invalid)
+    encode_checked_within(request, out, REQUEST_LEVELS_MAX)
+        .map_err(|EncodingError(why)| CallError::Invalid(why))
 }
 
 /// The summary of `value`. Fails if the value cannot be encoded.
-pub fn summarize(value: &impl Serialize) -> Result<Summary, String> {
+pub fn summarize(value: &impl Serialize) -> Result<Summary, EncodingError> {
     run(value, Writer::new(None), STORED_LEVELS_MAX)
 }
 
 /// A hash of the encoding of `value`, apart from the order in maps and hash sets and the bits of a NaN.
 /// Fails if the value cannot be encoded.
-pub fn fingerprint<T: Serialize + ?Sized>(value: &T) -> Result<u64, String> {
+pub fn fingerprint<T: Serialize + ?Sized>(value: &T) -> Result<u64, EncodingError> {
     run(value, Writer::new(None), STORED_LEVELS_MAX).map(|summary| summary.fingerprint)
 }
 
 /// Decodes a value, and skips the fields that its type does not have. Ignores trailing bytes.
-pub fn decode_tolerantly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub fn decode_tolerantly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     Decoder::new(bytes, Mode::Tolerant, STORED_LEVELS_MAX).decode()
 }
 
 /// Decodes a value. A field that its type does not have is an error, because a program that has it
 /// would act on it. Ignores trailing bytes.
-pub fn decode_strictly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
+pub fn decode_strictly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingError> {
     Decoder::new(bytes, Mode::Strict, STORED_LEVELS_MAX).decode()
 }
 
@@ -143,7 +151,7 @@ pub(crate) fn decode_stored<T: DeserializeOwned>(
 /// Decodes a command or a query from outside. Refuses trailing bytes.
 pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
     let mut decoder = Decoder::new(bytes, Mode::Request, REQUEST_LEVELS_MAX);
-    let request = decoder.decode().map_err(CallError::Invalid)?;
+    let request = decoder.decode().map_err(|EncodingError(why)| CallError::Invalid(why))?;
     match decoder.reader.rest.len() {
         0 => Ok(request),
         bytes => Err(CallError::Invalid(format!("the value has trailing bytes ({bytes})"))),
@@ -163,13 +171,17 @@ pub(crate) fn printable(message: &str) -> String {
     text
 }
 
-fn run<T: Serialize + ?Sized>(value: &T, writer: Writer, levels: u32) -> Result<Summary, String> {
+fn run<T: Serialize + ?Sized>(
+    value: &T,
+    writer: Writer,
+    levels: u32,
+) -> Result<Summary, EncodingError> {
     let mut encoder = Encoder::new(writer, levels);
     match value.serialize(&mut encoder) {
         Ok(()) => Ok(encoder.summary()),
         Err(error) => {
             encoder.writer.discard();
-            Err(error.of_encoding(type_name::<T>(), levels))
+            Err(EncodingError(error.of_encoding(type_name::<T>(), levels)))
         }
     }
 }
@@ -178,7 +190,7 @@ fn encode_checked_within<T: Serialize + DeserializeOwned>(
     value: &T,
     out: &mut Vec<u8>,
     levels: u32,
-) -> Result<T, String> {
+) -> Result<T, EncodingError> {
     let from = out.len();
     let written = run(value, Writer::new(Some(out)), levels)?;
     let decoded = Decoder::new(&out[from..], Mode::Request, levels).decode::<T>();
@@ -202,9 +214,9 @@ fn encode_checked_within<T: Serialize + DeserializeOwned>(
         Err(why) => format!("cannot be decoded from its own encoding ({why})"),
     };
     out.truncate(from);
-    Err(format!(
+    Err(EncodingError(format!(
         "`{}` {problem}: make its `Deserialize` read what its `Serialize` writes (check `untagged`, \
          `tag`, `flatten` and `skip_serializing_if`)",
         short_name(type_name::<T>())
-    ))
+    )))
 }

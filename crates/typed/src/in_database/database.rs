@@ -3,6 +3,7 @@
 use crate::backend::TestDisk;
 use crate::backend_types::{BackendTypes, Outcome};
 use crate::context::Context;
+use crate::failures::MemberError;
 use driftless_machine::Snapshot;
 use std::fs::File;
 use std::io::{self, Read};
@@ -14,11 +15,11 @@ use std::time::Duration;
 pub type Syncer = Arc<dyn Fn() -> io::Result<()> + Send + Sync>;
 
 /// Gets the key and the value of a row of the library.
-pub type VisitRow<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), String> + 'a;
+pub type VisitRow<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), MemberError> + 'a;
 
 /// Writes a copy of the database without its free space, on any thread. Returns it, and its value in the library's row with the
 /// given key. `None`: only a snapshot can copy this schema.
-pub type ExportJob = Box<dyn FnOnce(&[u8]) -> Result<Option<(File, Vec<u8>)>, String> + Send>;
+pub type ExportJob = Box<dyn FnOnce(&[u8]) -> Result<Option<(File, Vec<u8>)>, MemberError> + Send>;
 
 /// The release whose SQL the members have agreed on. Each entry of a log keeps the behaviour that it had.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -43,7 +44,7 @@ pub struct Conditions {
 
 /// A [`Backend`](crate::Backend) in a database with transactions, and with one table for the rows of the library.
 ///
-/// An error says why this member cannot continue. After an error in a transaction, [`Database::abort`] follows.
+/// After an error in a transaction, [`Database::abort`] follows.
 pub trait Database: BackendTypes {
     /// The disk of a member in a simulation.
     type TestDisk: TestDisk<Self>;
@@ -52,25 +53,25 @@ pub trait Database: BackendTypes {
     fn closed() -> Self;
 
     /// Opens or creates the files. Without a directory, they are temporary, and cannot be synced.
-    fn open(&mut self, directory: Option<&Path>) -> Result<Option<Syncer>, String>;
+    fn open(&mut self, directory: Option<&Path>) -> Result<Option<Syncer>, MemberError>;
 
     /// Sets the database aside until a snapshot replaces it, and opens an empty one.
-    fn clear(&mut self) -> Result<(), String>;
+    fn clear(&mut self) -> Result<(), MemberError>;
 
     /// The content is damaged. The next [`Database::open`] sets it aside.
     fn mark_as_damaged(&self);
 
     /// Visits the rows of the library, ordered by their keys.
-    fn rows(&self, visit: &mut VisitRow<'_>) -> Result<(), String>;
+    fn rows(&self, visit: &mut VisitRow<'_>) -> Result<(), MemberError>;
 
     /// Whether the first migration has run.
     fn has_schema(&self) -> bool;
 
     /// Begins the transaction of a batch.
-    fn begin(&mut self, behaviour: Behaviour) -> Result<(), String>;
+    fn begin(&mut self, behaviour: Behaviour) -> Result<(), MemberError>;
 
     /// Runs the migrations up to `version` that have not run yet.
-    fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), String>;
+    fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), MemberError>;
 
     /// Whether the command with this reply has failed, although `apply` has returned no error.
     fn is_failure(reply: &Self::Reply) -> bool;
@@ -81,44 +82,44 @@ pub trait Database: BackendTypes {
         command: Self::Command,
         context: &mut Context<'_, Self>,
         conditions: Conditions,
-    ) -> Result<Outcome<Self>, String>;
+    ) -> Result<Outcome<Self>, MemberError>;
 
     /// Writes a row of the library, or deletes it if it has no value.
-    fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), String>;
+    fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), MemberError>;
 
     /// Commits the batch, without a sync.
-    fn commit(&mut self) -> Result<(), String>;
+    fn commit(&mut self) -> Result<(), MemberError>;
 
     /// Undoes the batch that has failed with `why`. Returns the cause, unless another attempt can succeed.
-    fn abort(&mut self, why: String) -> Result<(), String>;
+    fn abort(&mut self, why: MemberError) -> Result<(), MemberError>;
 
     /// The size of the database.
-    fn bytes(&self) -> Result<u64, String>;
+    fn bytes(&self) -> Result<u64, MemberError>;
 
     /// Prepares an export of the current state, or of a later one.
-    fn export(&self) -> Result<ExportJob, String>;
+    fn export(&self) -> Result<ExportJob, MemberError>;
 
     /// The state as of now, for reads while further batches are applied. `None`: they must use `self`.
     fn view(&self) -> Option<Self>;
 
     /// Fails if a read has met a failure of this machine.
-    fn check_read(&self) -> Result<(), String>;
+    fn check_read(&self) -> Result<(), MemberError>;
 
     /// Freezes all of the database.
-    fn snapshot(&self) -> Result<Box<dyn Snapshot>, String>;
+    fn snapshot(&self) -> Result<Box<dyn Snapshot>, MemberError>;
 
     /// Freezes the application's data, as bytes that are equal if the data is.
-    fn data_to_compare(&self) -> Result<Box<dyn Snapshot>, String>;
+    fn data_to_compare(&self) -> Result<Box<dyn Snapshot>, MemberError>;
 
     /// A hash of the application's data, also within a transaction.
-    fn fingerprint(&self) -> Result<u64, String>;
+    fn fingerprint(&self) -> Result<u64, MemberError>;
 
     /// Stores a snapshot beside the database, with an empty value in the library's row `emptied`.
-    fn receive(&self, snapshot: &mut dyn Read, emptied: &[u8]) -> Result<(), String>;
+    fn receive(&self, snapshot: &mut dyn Read, emptied: &[u8]) -> Result<(), MemberError>;
 
     /// Replaces the database with the received one. After a crash in between, it may be empty.
-    fn install(&mut self) -> Result<(), String>;
+    fn install(&mut self) -> Result<(), MemberError>;
 
     /// Checks that [`Database::receive`] accepts the content of `file`.
-    fn check_file(file: &Path) -> Result<(), String>;
+    fn check_file(file: &Path) -> Result<(), MemberError>;
 }

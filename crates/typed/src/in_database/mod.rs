@@ -11,6 +11,7 @@ use crate::backend::{Purpose, Store};
 use crate::backend_types::Outcome;
 use crate::context::Context;
 use crate::encoding::fingerprint;
+use crate::failures::MemberError;
 use crate::replica::{Execute, Output, Replica};
 use crate::rows::Key;
 use crate::state::State;
@@ -52,7 +53,7 @@ impl<A: Database> Drop for InDatabase<A> {
 }
 
 impl<A: Database> Execute<A> for InDatabase<A> {
-    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), String> {
+    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), MemberError> {
         if !state.is_empty() {
             return Err(
                 "the cluster keeps its state in a struct: run the program that has begun it".into(),
@@ -69,7 +70,7 @@ impl<A: Database> Execute<A> for InDatabase<A> {
         app: &mut A,
         command: A::Command,
         context: &mut Context<'_, A>,
-    ) -> Result<Outcome<A>, String> {
+    ) -> Result<Outcome<A>, MemberError> {
         let savepoint = context.agenda.savepoint();
         let earlier_events = context.held.as_ref().map_or(0, |events| events.len());
         let conditions = conditions(context.agenda, context.step);
@@ -82,12 +83,12 @@ impl<A: Database> Execute<A> for InDatabase<A> {
         Ok(outcome)
     }
 
-    fn fingerprint(app: &A) -> Result<u64, String> {
+    fn fingerprint(app: &A) -> Result<u64, MemberError> {
         app.fingerprint()
     }
 
     /// Each commit checks the timers that it stores.
-    fn check_stored(_: &Replica<A>) -> Result<(), String> {
+    fn check_stored(_: &Replica<A>) -> Result<(), MemberError> {
         Ok(())
     }
 }
@@ -110,15 +111,15 @@ impl<A: Database> Store<A> for InDatabase<A> {
         app.view()
     }
 
-    fn check_read(app: &A) -> Result<(), String> {
+    fn check_read(app: &A) -> Result<(), MemberError> {
         app.check_read()
     }
 
-    fn check_database(file: &Path) -> Result<(), String> {
+    fn check_database(file: &Path) -> Result<(), MemberError> {
         A::check_file(file)
     }
 
-    fn export(state: &State<A>) -> Result<Option<ExportedState>, String> {
+    fn export(state: &State<A>) -> Result<Option<ExportedState>, MemberError> {
         let job =
             state.read(|replica| replica.app.export()).map_err(|error| error.to_string())??;
         Ok(job(&Key::Position.encode())?.map(|(content, row)| ExportedState {
@@ -127,7 +128,11 @@ impl<A: Database> Store<A> for InDatabase<A> {
         }))
     }
 
-    fn open(&mut self, state: &Arc<State<A>>, directory: Option<&Path>) -> Result<Durable, String> {
+    fn open(
+        &mut self,
+        state: &Arc<State<A>>,
+        directory: Option<&Path>,
+    ) -> Result<Durable, MemberError> {
         self.state = Some(state.clone());
         change(state, |replica| {
             self.syncer = replica.app.open(directory)?;
@@ -164,7 +169,10 @@ impl<A: Database> Store<A> for InDatabase<A> {
         output: &mut Output<'_, A>,
     ) -> Result<(), Failure> {
         while let Err(Failure { command, why }) = apply_once(replica, batch, output) {
-            replica.app.abort(why).map_err(|why| Failure { command, why })?;
+            replica
+                .app
+                .abort(MemberError(why))
+                .map_err(|MemberError(why)| Failure { command, why })?;
             load(replica).map_err(of_batch)?;
         }
         Ok(())
@@ -181,12 +189,12 @@ impl<A: Database> Store<A> for InDatabase<A> {
             })
         });
         Box::new(Frozen {
-            parts: frozen.unwrap_or_else(|error| Err(error.to_string())),
+            parts: frozen.unwrap_or_else(|error| Err(error.to_string().into())),
             compared: (purpose == Purpose::Comparison).then(|| Arc::downgrade(state)),
         })
     }
 
-    fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), String> {
+    fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), MemberError> {
         // The position belongs to the sender's log, and only the next batch brings one for this member.
         let received = state.read(|replica| replica.app.receive(snapshot, &Key::Position.encode()));
         received.map_err(|error| error.to_string())??;
@@ -223,7 +231,7 @@ fn apply_once<A: Database>(
     replica.app.commit().map_err(of_batch)
 }
 
-fn migrate<A: Database>(replica: &mut Replica<A>) -> Result<(), String> {
+fn migrate<A: Database>(replica: &mut Replica<A>) -> Result<(), MemberError> {
     // No command has this number, so none gets the same random numbers.
     replica.app.migrate(replica.version, conditions(&replica.agenda, !replica.steps))
 }
@@ -242,15 +250,15 @@ fn note_bytes<A: Database>(state: &State<A>, app: &A) {
     }
 }
 
-fn of_batch(why: String) -> Failure {
+fn of_batch(MemberError(why): MemberError) -> Failure {
     Failure { command: None, why }
 }
 
 /// Replaces the content of the replica. After an error, all reads of the replica fail.
 fn change<A: Database, T>(
     state: &State<A>,
-    change: impl FnOnce(&mut Replica<A>) -> Result<T, String>,
-) -> Result<T, String> {
+    change: impl FnOnce(&mut Replica<A>) -> Result<T, MemberError>,
+) -> Result<T, MemberError> {
     let mut locked = state.write();
     let changed = change(locked.as_mut().map_err(|why| why.clone())?);
     changed.inspect_err(|why| *locked = Err(why.clone()))
@@ -258,7 +266,7 @@ fn change<A: Database, T>(
 
 struct Frozen<A: Database> {
     /// The bytes of the library, and then those of the database.
-    parts: Result<(Vec<u8>, Box<dyn Snapshot>), String>,
+    parts: Result<(Vec<u8>, Box<dyn Snapshot>), MemberError>,
     /// In a comparison: the state whose verdict shows a failure.
     compared: Option<Weak<State<A>>>,
 }

@@ -4,6 +4,7 @@ use super::database::Database;
 use crate::agenda::{Agenda, Clock};
 use crate::encoding::{decode_strictly, encode, encode_checked};
 use crate::entry::{ClientAddress, FORMAT};
+use crate::failures::MemberError;
 use crate::replica::Replica;
 use crate::rows::Key;
 use crate::sessions::{Counters, Sessions};
@@ -32,7 +33,10 @@ pub(super) enum Progress {
 }
 
 /// Writes what a batch has changed, and its position.
-pub(super) fn save<A: Database>(replica: &mut Replica<A>, durable: &Durable) -> Result<(), String> {
+pub(super) fn save<A: Database>(
+    replica: &mut Replica<A>,
+    durable: &Durable,
+) -> Result<(), MemberError> {
     let Replica { version, steps, agenda, sessions, addresses, app, .. } = replica;
     let put = &mut |key: Key, value: Option<&[u8]>| app.put(&key.encode(), value);
     sessions.put_changes(put)?;
@@ -56,7 +60,7 @@ pub(super) fn save<A: Database>(replica: &mut Replica<A>, durable: &Durable) -> 
     put(Key::Position, Some(&value))
 }
 
-fn encode_timer<A: Database>(command: &A::Command) -> Result<Vec<u8>, String> {
+fn encode_timer<A: Database>(command: &A::Command) -> Result<Vec<u8>, MemberError> {
     let mut value = A::RULES.version.to_le_bytes().to_vec();
     encode_checked(command, &mut value).map_err(|why| {
         format!(
@@ -72,7 +76,7 @@ pub(super) fn take_position(row: &mut &[u8]) -> Option<AppliedPosition> {
 }
 
 /// Replaces the library's part of `replica` with the stored one.
-pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, String> {
+pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, MemberError> {
     let mut head = Head::default();
     let (mut agenda, mut sessions) =
         (Agenda::in_rows(head.clock), Sessions::in_rows(&head.sessions));
@@ -81,9 +85,10 @@ pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, St
         if replica.app.has_schema() { Progress::Unknown } else { Progress::At(Durable::default()) };
     let damaged = || {
         replica.app.mark_as_damaged();
-        "the sessions or timers in the database are damaged: restart this member, which then gets the \
-         data from the others"
-            .to_owned()
+        MemberError::from(
+            "the sessions or timers in the database are damaged: restart this member, which then gets the \
+         data from the others",
+        )
     };
     replica.app.rows(&mut |key, mut value| {
         match Key::decode(key).ok_or_else(damaged)? {

@@ -50,7 +50,7 @@ impl<A: App> Checks<A> {
         }
         if is_due {
             // A state that cannot be stored is reported with each attempt at a snapshot.
-            let encoded = catching(|| replica.encode(0)).and_then(|it| it);
+            let encoded = catching(|| replica.encode(0).ok()).unwrap_or(None);
             let (snapshot, summary) = encoded.unwrap_or_default();
             let decode = || catching(|| Replica::decode_again(&snapshot, summary)).ok()?.ok();
             self.copy = (!snapshot.is_empty()).then(decode).flatten();

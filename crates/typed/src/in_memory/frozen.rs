@@ -8,6 +8,7 @@ use super::snapshots::unstorable;
 use crate::app::App;
 use crate::backend::Purpose;
 use crate::encoding::{Summary, summarize};
+use crate::failures::EncodingError;
 use crate::panics::catching;
 use crate::replica::Replica;
 use crate::state::State;
@@ -36,7 +37,7 @@ pub(crate) struct Freeze<A: App> {
 enum Stage<A: App> {
     Requested(Option<MakeCopy<A>>),
     Copied(Box<Replica<A>>),
-    Encoded(Result<(Bytes, Summary), String>),
+    Encoded(Result<(Bytes, Summary), EncodingError>),
     Read,
 }
 
@@ -63,11 +64,14 @@ impl<A: App> Freeze<A> {
                 None => Stage::Encoded(self.encode(replica)),
             })
         });
-        let captured = captured.unwrap_or_else(|error| Err(error.to_string()));
-        *stage = captured.unwrap_or_else(|why| Stage::Encoded(Err(why)));
+        *stage = match captured {
+            Ok(Ok(captured)) => captured,
+            Ok(Err(panic)) => Stage::Encoded(Err(panic.into())),
+            Err(has_failed) => Stage::Encoded(Err(EncodingError(has_failed.to_string()))),
+        };
     }
 
-    fn encode(&self, replica: &Replica<A>) -> Result<(Bytes, Summary), String> {
+    fn encode(&self, replica: &Replica<A>) -> Result<(Bytes, Summary), EncodingError> {
         let expected_bytes = self.state.facts.lock().bytes;
         let (content, summary) = match self.purpose {
             Purpose::Snapshot => replica.encode(expected_bytes)?,
@@ -81,7 +85,7 @@ impl<A: App> Freeze<A> {
     }
 
     /// A snapshot is decoded before it replaces entries of the log.
-    fn content(&self) -> Result<Bytes, String> {
+    fn content(&self) -> Result<Bytes, EncodingError> {
         self.capture();
         let stage = std::mem::replace(&mut *self.stage.lock(), Stage::Read);
         let content = catching(|| {
@@ -95,7 +99,7 @@ impl<A: App> Freeze<A> {
             }
             Ok(content)
         });
-        content.and_then(|it| it).map_err(|why: String| unstorable::<A>(&why))
+        content.unwrap_or_else(|panic| Err(panic.into())).map_err(|why| unstorable::<A>(&why))
     }
 }
 
@@ -103,7 +107,7 @@ impl<A: App> Freeze<A> {
 ///
 /// Allocators cache some freed blocks for each thread, and one such block keeps the whole heap below it. So the state
 /// lives on a thread that ends, and a large block of the same heap is freed after that.
-fn check<A: App>(snapshot: &[u8], summary: Summary) -> Result<(), String> {
+fn check<A: App>(snapshot: &[u8], summary: Summary) -> Result<(), EncodingError> {
     let decode = || catching(|| Replica::<A>::decode_again(snapshot, summary).map(drop))?;
     if snapshot.len() < OWN_THREAD_FROM_BYTES {
         return decode();
@@ -121,7 +125,7 @@ fn check<A: App>(snapshot: &[u8], summary: Summary) -> Result<(), String> {
 struct Frozen<A: App> {
     /// `None` after the first read.
     freeze: Option<Arc<Freeze<A>>>,
-    unread: Result<Bytes, String>,
+    unread: Result<Bytes, EncodingError>,
 }
 
 impl<A: App> Snapshot for Frozen<A> {

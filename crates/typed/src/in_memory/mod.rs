@@ -9,6 +9,7 @@ use crate::backend::{Backend, Purpose, Store, TestDisk};
 use crate::backend_types::Outcome;
 use crate::context::Context;
 use crate::encoding::{encode_checked, fingerprint, summarize};
+use crate::failures::MemberError;
 use crate::panics::catching;
 use crate::replica::{Execute, Output, Replica};
 use crate::state::State;
@@ -39,7 +40,7 @@ impl<A: App> Default for InMemory<A> {
 }
 
 impl<A: App> Execute<A> for InMemory<A> {
-    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), String> {
+    fn begin(replica: &mut Replica<A>, writer: u32, state: &[u8]) -> Result<(), MemberError> {
         let app = decode::<A, A>(Stored::InitialState, state, writer)?;
         // `Default` may have set fields that are not serialized.
         if summarize(&app) != summarize(&replica.app) {
@@ -54,18 +55,18 @@ impl<A: App> Execute<A> for InMemory<A> {
         app: &mut A,
         command: A::Command,
         context: &mut Context<'_, A>,
-    ) -> Result<Outcome<A>, String> {
+    ) -> Result<Outcome<A>, MemberError> {
         Ok(Ok(app.apply(command, context)))
     }
 
-    fn fingerprint(app: &A) -> Result<u64, String> {
-        fingerprint(app)
+    fn fingerprint(app: &A) -> Result<u64, MemberError> {
+        Ok(fingerprint(app)?)
     }
 
-    fn check_stored(replica: &Replica<A>) -> Result<(), String> {
+    fn check_stored(replica: &Replica<A>) -> Result<(), MemberError> {
         let encoded = replica.encode(0);
         let decoded = encoded.and_then(|(bytes, it)| Replica::<A>::decode_again(&bytes, it));
-        decoded.map(drop).map_err(|why| unstorable::<A>(&why))
+        decoded.map(drop).map_err(|why| unstorable::<A>(&why).into())
     }
 }
 
@@ -115,7 +116,7 @@ impl<A: App> Store<A> for InMemory<A> {
         freeze.into_snapshot()
     }
 
-    fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), String> {
+    fn restore(&mut self, state: &State<A>, snapshot: &mut dyn Read) -> Result<(), MemberError> {
         let mut bytes = Vec::new();
         snapshot.read_to_end(&mut bytes).map_err(|error| error.to_string())?;
         self.release_state();

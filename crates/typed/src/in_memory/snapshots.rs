@@ -3,6 +3,8 @@
 use crate::app::App;
 use crate::encoding::{Summary, decode_strictly, encode_summarized, summarize};
 use crate::entry::FORMAT;
+use crate::failures::EncodingError;
+use crate::failures::MemberError;
 use crate::panics::catching;
 use crate::replica::Replica;
 use crate::stored::{Stored, decode, foreign, needs_newer_program};
@@ -28,7 +30,7 @@ impl<A: App> Replica<A> {
         (self.steps, &self.agenda, self.has_begun.then_some(&self.app))
     }
 
-    pub(crate) fn encode(&self, expected_bytes: usize) -> Result<(Bytes, Summary), String> {
+    pub(crate) fn encode(&self, expected_bytes: usize) -> Result<(Bytes, Summary), EncodingError> {
         let mut out = Vec::with_capacity(expected_bytes + expected_bytes / 4);
         out.put_u8(FORMAT);
         out.put_u32_le(A::VERSION);
@@ -40,38 +42,41 @@ impl<A: App> Replica<A> {
         Ok((out.into(), summary))
     }
 
-    pub(crate) fn decode(mut snapshot: &[u8]) -> Result<Self, String> {
+    pub(crate) fn decode(mut snapshot: &[u8]) -> Result<Self, MemberError> {
         let header = (snapshot.try_get_u8(), snapshot.try_get_u32_le(), snapshot.try_get_u32_le());
         let (Ok(FORMAT), Ok(writer), Ok(version)) = header else { return Err(foreign("snapshot")) };
         if version > A::VERSION {
             return Err(needs_newer_program("snapshot", version, A::VERSION));
         }
-        decode::<A, Self>(Stored::Snapshot, snapshot, writer)?.restored(version, snapshot)
+        Ok(decode::<A, Self>(Stored::Snapshot, snapshot, writer)?.restored(version, snapshot)?)
     }
 
     /// Decodes what [`Replica::encode`] has just returned, and fails unless it is the same state.
-    pub(crate) fn decode_again(snapshot: &[u8], summary: Summary) -> Result<Self, String> {
+    pub(crate) fn decode_again(snapshot: &[u8], summary: Summary) -> Result<Self, EncodingError> {
         let mut rest = &snapshot[1 + size_of_val(&A::VERSION)..];
         let version = rest.get_u32_le();
         let replica = decode_strictly::<Self>(rest)?.restored(version, rest)?;
         if summarize(&replica)? != summary {
-            return Err("it is decoded as another one".into());
+            return Err(EncodingError("it is decoded as another one".into()));
         }
         Ok(replica)
     }
 
-    fn restored(mut self, version: u32, encoded: &[u8]) -> Result<Self, String> {
+    fn restored(mut self, version: u32, encoded: &[u8]) -> Result<Self, EncodingError> {
         self.version = version;
         self.has_begun = self.steps > 0 || !encoded.ends_with(NOT_BEGUN);
         self.sessions.after_restore();
-        catching(|| self.app.after_restore())
-            .map_err(|message| format!("`after_restore` has panicked ({message}): fix it"))?;
+        catching(|| self.app.after_restore()).map_err(|message| {
+            EncodingError(format!("`after_restore` has panicked ({message}): fix it"))
+        })?;
         Ok(self)
     }
 }
 
 /// Why a state gets no snapshot, with the remedy.
-pub(crate) fn unstorable<A: App>(why: &str) -> String {
+pub(crate) fn unstorable<A: App>(why: &EncodingError) -> EncodingError {
     let name = std::any::type_name::<A>();
-    format!("the state `{name}` cannot be stored: {why}; fix its types or their serde attributes")
+    EncodingError(format!(
+        "the state `{name}` cannot be stored: {why}; fix its types or their serde attributes"
+    ))
 }

@@ -1,6 +1,7 @@
 //! The sessions as rows of a database, of which a batch writes only those that it has changed.
 
 use super::{Fingerprint, Record, Session, Sessions};
+use crate::failures::MemberError;
 use crate::rows::{Key, Put};
 use bytes::{Buf, BufMut, Bytes};
 use serde::{Deserialize, Serialize};
@@ -70,7 +71,7 @@ impl Sessions {
     }
 
     /// Writes the rows that have changed since the last call.
-    pub(crate) fn put_changes(&mut self, put: &mut Put<'_>) -> Result<(), String> {
+    pub(crate) fn put_changes(&mut self, put: &mut Put<'_>) -> Result<(), MemberError> {
         let mut keys = self.changes.0.replace(Vec::new()).expect("the sessions are in a database");
         keys.sort_unstable();
         keys.dedup();

@@ -254,12 +254,15 @@ fn common_types_survive() {
 #[test]
 fn errors_name_the_type() {
     let why = encode_checked(&vec![Untagged::Large(5)], &mut Vec::new()).unwrap_err();
-    assert!(why.starts_with("`Vec<Untagged>` would be decoded as another value: make"), "{why}");
+    assert!(
+        why.to_string().starts_with("`Vec<Untagged>` would be decoded as another value: make"),
+        "{why}"
+    );
     let early = std::time::UNIX_EPOCH - Duration::from_secs(1);
     let why = fingerprint(&[early]).unwrap_err();
-    assert!(why.starts_with("`SystemTime` cannot be encoded ("), "{why}");
+    assert!(why.to_string().starts_with("`SystemTime` cannot be encoded ("), "{why}");
     let why = decode_strictly::<Struct>(b"\x81\xa4left\x81\xa4Bool\x05").unwrap_err();
-    assert!(why.ends_with("expected a boolean, in `Bool` of `Value`"), "{why}");
+    assert!(why.to_string().ends_with("expected a boolean, in `Bool` of `Value`"), "{why}");
 }
 
 #[test]
@@ -336,7 +339,10 @@ fn assert_limit<T: Serialize + DeserializeOwned>(
     let expected = format!(
         "`{name}` is nested more than 250 levels deep: store the elements in a Vec or a map"
     );
-    assert_eq!((encode(&too_deep, &mut out), out), (Err(expected), vec![7]));
+    assert_eq!(
+        (encode(&too_deep, &mut out), out),
+        (Err(driftless_typed::EncodingError(expected)), vec![7])
+    );
 }
 
 fn on_small_stack(test: fn()) {
@@ -384,7 +390,7 @@ fn no_depth_overflows_the_stack() {
         for level in [&b"\x91"[..], b"\xc1", b"\x81\x00"] {
             let bytes = [&b"\x81\xa3new"[..], &level.repeat(100_000), b"\xc0"].concat();
             let why = decode_tolerantly::<Struct>(&bytes).unwrap_err();
-            assert!(why.contains("nested too deeply"), "{why}");
+            assert!(why.to_string().contains("nested too deeply"), "{why}");
         }
         assert!(decode_tolerantly::<Bare>(b"\x05").is_err());
     });
