@@ -40,12 +40,11 @@ pub(crate) fn run(workspace: &Workspace, release: &str, rounds: &str) -> Result<
         findings.push(format!("the upgrade from {release} failed"));
     }
     let timed_counter = workspace.target().join("debug/examples/timed_counter");
-    let folder = workspace.target().join("upgrade/data");
-    if let Err(why) = upgrade_library::run(&counter, &timed_counter, &folder) {
+    if let Err(why) = upgrade_library::run(&counter, &timed_counter) {
         findings.push(format!("the upgrade of the library from {release} failed: {why}"));
     }
     let current = workspace.target().join("debug/examples").join(TYPED_EXAMPLE);
-    if let Some(Err(why)) = typed.map(|typed| upgrade_typed::run(&typed, &current, &folder)) {
+    if let Some(Err(why)) = typed.map(|typed| upgrade_typed::run(&typed, &current)) {
         findings.push(format!("the upgrade of a typed cluster from {release} failed: {why}"));
     }
     Ok(findings)

@@ -5,7 +5,8 @@
 //! the last one is replaced, and every increment must count exactly once.
 
 use crate::Failure;
-use driftless_harness::{Process, TIMEOUT, eventually, reserve_address};
+use driftless_harness::{Cluster, TIMEOUT, eventually};
+use std::collections::BTreeMap;
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::path::Path;
@@ -15,26 +16,22 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-const MEMBERS: [usize; 3] = [0, 1, 2];
+const MEMBERS: [usize; 3] = [1, 2, 3];
 const CLIENTS_EACH: usize = 2;
 /// The number of increments that each member must acknowledge in each stage.
 const INCREMENTS: u64 = 50;
 /// A stage lasts at least this long, so that members have time to agree on a version too early.
 const STAGE_MIN: Duration = Duration::from_secs(1);
 
-/// Upgrades from the program `old` to `new`, with data directories in `folder`.
-pub(crate) fn run(old: &Path, new: &Path, folder: &Path) -> Result<(), Failure> {
-    let _ = std::fs::remove_dir_all(folder);
-    let address = |_| reserve_address();
-    let (peers, clients) = (MEMBERS.map(address).join(","), MEMBERS.map(address));
-    let mut cluster =
-        Cluster { folder, peers, clients, running: [None, None, None], replies: vec![] };
+/// Upgrades from the program `old` to `new`.
+pub(crate) fn run(old: &Path, new: &Path) -> Result<(), Failure> {
+    let mut cluster = Upgrade { members: Cluster::of(3), loads: BTreeMap::new(), replies: vec![] };
     for member in MEMBERS {
         cluster.start(member, old)?;
     }
     cluster.work()?;
 
-    let last = cluster.leader(0)?;
+    let last = cluster.leader(1)?;
     let mut upgraded = vec![];
     for member in MEMBERS.into_iter().filter(|member| *member != last) {
         cluster.kill(member)?;
@@ -65,18 +62,16 @@ pub(crate) fn run(old: &Path, new: &Path, folder: &Path) -> Result<(), Failure> 
     cluster.check_count()
 }
 
-struct Cluster<'a> {
-    folder: &'a Path,
-    peers: String,
-    clients: [String; 3],
-    running: [Option<Member>; 3],
+struct Upgrade {
+    members: Cluster,
+    /// The clients of each running member.
+    loads: BTreeMap<usize, Clients>,
     /// The replies to the clients that have ended.
     replies: Vec<u64>,
 }
 
-/// A process and its clients. The process is killed when this is dropped.
-struct Member {
-    _process: Process,
+#[derive(Default)]
+struct Clients {
     load: Arc<Load>,
     clients: Vec<JoinHandle<io::Result<Vec<u64>>>>,
 }
@@ -87,31 +82,37 @@ struct Load {
     has_ended: AtomicBool,
 }
 
-impl Cluster<'_> {
+impl Upgrade {
     fn start(&mut self, member: usize, program: &Path) -> Result<(), Failure> {
-        let id = (member + 1).to_string();
         let mut command = Command::new(program);
-        command.args([&id, &self.peers, &self.clients[member]]).arg(self.folder.join(&id));
-        let mut process = Process::spawn_interactive(command);
-        process.expect("ready");
-        let mut started = Member { _process: process, load: Arc::default(), clients: vec![] };
+        command.args([&member.to_string(), &self.members.peers(), self.address(member)]);
+        command.arg(self.members.data_dir(member));
+        self.members.start_interactive(member, command).expect("ready");
+
+        let mut started = Clients::default();
         for _ in 0..CLIENTS_EACH {
-            let (connection, load) = (connect(&self.clients[member])?, started.load.clone());
+            let connection = connect(self.address(member))?;
+            let load = started.load.clone();
             started.clients.push(thread::spawn(move || increment(&connection, &load)));
         }
-        self.running[member] = Some(started);
+        self.loads.insert(member, started);
         Ok(())
+    }
+
+    fn address(&self, member: usize) -> &str {
+        &self.members.member(member).client_address
     }
 
     /// Ends the clients of this member first, so that the outcome of every increment is known.
     fn kill(&mut self, member: usize) -> Result<(), Failure> {
         self.end_load(member)?;
-        self.running[member] = None;
+        self.loads.remove(&member);
+        self.members.kill(member);
         Ok(())
     }
 
     fn end_load(&mut self, member: usize) -> Result<(), Failure> {
-        let running = self.running[member].as_mut().ok_or("the member does not run")?;
+        let running = self.loads.get_mut(&member).ok_or("the member does not run")?;
         running.load.has_ended.store(true, SeqCst);
         for client in running.clients.drain(..) {
             self.replies.extend(client.join().map_err(|_| "a client has panicked")??);
@@ -123,7 +124,7 @@ impl Cluster<'_> {
     fn work(&mut self) -> Result<(), Failure> {
         let begun = Instant::now();
         for member in MEMBERS {
-            let Some(Member { load, clients, .. }) = &self.running[member] else { continue };
+            let Some(Clients { load, clients }) = self.loads.get(&member) else { continue };
             let goal = load.acknowledged.load(SeqCst) + INCREMENTS;
             let has_failed = || clients.iter().any(JoinHandle::is_finished);
             let is_done = || load.acknowledged.load(SeqCst) >= goal && begun.elapsed() >= STAGE_MIN;
@@ -145,7 +146,7 @@ impl Cluster<'_> {
         }
         let leader = self.leader(upgraded[0])?;
         let kind = if upgraded.contains(&leader) { "a new" } else { "an old" };
-        let running = self.running.iter().flatten().count();
+        let running = self.loads.len();
         println!(
             "no tick with {} new of {running} running members and {kind} leader",
             upgraded.len()
@@ -175,14 +176,14 @@ impl Cluster<'_> {
     fn leader(&self, asked: usize) -> Result<usize, Failure> {
         let mut id = 0;
         wait_until("a leader", || {
-            id = ask(&connect(&self.clients[asked])?, "leader")?.parse().unwrap_or(0);
+            id = ask(&connect(self.address(asked))?, "leader")?.parse().unwrap_or(0);
             Ok(id > 0)
         })?;
-        Ok(id - 1)
+        Ok(id)
     }
 
     fn number(&self, member: usize, request: &str) -> io::Result<u64> {
-        ask_number(&connect(&self.clients[member])?, request)
+        ask_number(&connect(self.address(member))?, request)
     }
 }
 

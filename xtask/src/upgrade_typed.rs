@@ -6,30 +6,22 @@
 //! if it reports diverged members, and that fails the upgrade.
 
 use crate::Failure;
-use driftless_harness::{Process, eventually, reserve_address};
+use driftless_harness::{Cluster, Process, eventually};
 use std::path::Path;
 use std::process::Command;
 
-const MEMBERS: [usize; 3] = [0, 1, 2];
+const MEMBERS: [usize; 3] = [1, 2, 3];
 /// The number of tickets that each client takes in each stage. A stage has several snapshots then.
 const TICKETS: usize = 25;
 
-/// Upgrades from the program `old` to `new`, with data directories in `folder`.
-pub(crate) fn run(old: &Path, new: &Path, folder: &Path) -> Result<(), Failure> {
-    let _ = std::fs::remove_dir_all(folder);
-    let address = |_| reserve_address();
-    let mut cluster = Cluster {
-        folder,
-        peers: MEMBERS.map(address).join(","),
-        addresses: MEMBERS.map(address),
-        members: [None, None, None],
-        clients: vec![],
-    };
+/// Upgrades from the program `old` to `new`.
+pub(crate) fn run(old: &Path, new: &Path) -> Result<(), Failure> {
+    let mut cluster = Upgrade { members: Cluster::of(3), clients: vec![] };
     for member in MEMBERS {
         cluster.start(member, old);
     }
-    let last = cluster.wait_for(0, "leader")? as usize - 1;
-    let [first, second] = [1, 2].map(|step| (last + step) % MEMBERS.len());
+    let last = cluster.wait_for(1, "leader")? as usize;
+    let [first, second] = [0, 1].map(|step| (last + step) % MEMBERS.len() + 1);
     // Each member has a client of each build, because a client begins with its first address.
     for member in MEMBERS {
         cluster.start_client(member, old);
@@ -61,27 +53,24 @@ pub(crate) fn run(old: &Path, new: &Path, folder: &Path) -> Result<(), Failure> 
     cluster.check_tickets(tickets)
 }
 
-struct Cluster<'a> {
-    folder: &'a Path,
-    peers: String,
-    /// The client addresses of the members.
-    addresses: [String; 3],
-    members: [Option<Process>; 3],
+struct Upgrade {
+    members: Cluster,
     /// Each client prints its tickets.
     clients: Vec<Process>,
 }
 
-impl Cluster<'_> {
+impl Upgrade {
     fn start(&mut self, member: usize, program: &Path) {
-        let id = (member + 1).to_string();
         let mut command = Command::new(program);
-        command.args(["member", &id, &self.peers, &self.addresses[member]]);
-        self.members[member] = Some(Process::spawn_interactive(command.arg(self.folder.join(id))));
+        let address = &self.members.member(member).client_address;
+        command.args(["member", &member.to_string(), &self.members.peers(), address]);
+        command.arg(self.members.data_dir(member));
+        self.members.start_interactive(member, command);
     }
 
     fn start_client(&mut self, member: usize, program: &Path) {
-        let mut addresses = self.addresses.clone();
-        addresses.rotate_left(member);
+        let mut addresses = MEMBERS.map(|id| &*self.members.member(id).client_address);
+        addresses.rotate_left(member - 1);
         let arguments = ["client", &self.clients.len().to_string(), &addresses.join(",")];
         self.clients.push(Process::spawn_interactive(Command::new(program).args(arguments)));
     }
@@ -89,7 +78,7 @@ impl Cluster<'_> {
     /// Fails if the member has ended by itself.
     fn kill(&mut self, member: usize) -> Result<(), Failure> {
         self.status(member, "issued")?;
-        self.members[member] = None;
+        self.members.kill(member);
         Ok(())
     }
 
@@ -138,10 +127,10 @@ impl Cluster<'_> {
         for member in MEMBERS {
             self.wait_until(member, "valid", |valid| valid == 0)?;
             for name in ["issued", "held", "expired"] {
-                let (id, count) = (member + 1, self.status(member, name)?);
+                let count = self.status(member, name)?;
                 if count != tickets {
                     return Err(
-                        format!("member {id} has {name} {count} of {tickets} tickets").into()
+                        format!("member {member} has {name} {count} of {tickets} tickets").into()
                     );
                 }
             }
@@ -163,13 +152,13 @@ impl Cluster<'_> {
         name: &str,
         is_met: fn(u64) -> bool,
     ) -> Result<u64, Failure> {
-        eventually(&format!("member {} has the expected `{name}`", member + 1), || {
+        eventually(&format!("member {member} has the expected `{name}`"), || {
             self.status(member, name).map(|value| is_met(value).then_some(value)).transpose()
         })
     }
 
     fn status(&mut self, member: usize, name: &str) -> Result<u64, Failure> {
-        let line = self.members[member].as_mut().ok_or("the member does not run")?.ask("");
+        let line = self.members.process(member).ask("");
         let mut pairs = line.split_whitespace().filter_map(|pair| pair.split_once('='));
         let (_, value) = pairs.find(|pair| pair.0 == name).ok_or("the status is incomplete")?;
         Ok(value.parse()?)

@@ -11,7 +11,7 @@ use std::time::Duration;
 pub struct ThreadTimes(BTreeMap<PathBuf, Duration>);
 
 impl ThreadTimes {
-    pub fn of(processes: &[Process]) -> Self {
+    pub fn of<'a>(processes: impl IntoIterator<Item = &'a Process>) -> Self {
         let mut times = BTreeMap::new();
         for process in processes {
             let threads = fs::read_dir(format!("/proc/{}/task", process.pid()));

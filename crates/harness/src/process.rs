@@ -31,7 +31,8 @@ pub fn command(program: impl AsRef<OsStr>) -> Command {
 pub struct Process {
     child: Arc<Mutex<Child>>,
     input: Option<ChildStdin>,
-    lines: Receiver<String>,
+    /// The lock lets threads share a [`Cluster`](crate::Cluster).
+    lines: Mutex<Receiver<String>>,
     /// The lines that have been read so far.
     pub output: Vec<String>,
 }
@@ -56,7 +57,7 @@ impl Process {
         let input = child.stdin.take();
         let child = Arc::new(Mutex::new(child));
         lock(&CHILDREN).push(Arc::downgrade(&child));
-        Self { child, input, lines, output: Vec::new() }
+        Self { child, input, lines: Mutex::new(lines), output: Vec::new() }
     }
 
     /// The process ID.
@@ -69,7 +70,8 @@ impl Process {
     pub fn expect(&mut self, words: &str) -> String {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            match self.lines.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+            let left = deadline.saturating_duration_since(Instant::now());
+            match lock(&self.lines).recv_timeout(left) {
                 Ok(line) => {
                     self.output.push(line.clone());
                     if line.contains(words) {
@@ -88,7 +90,7 @@ impl Process {
 
     /// Reads the lines that have arrived, without waiting.
     pub fn read_available(&mut self) {
-        self.output.extend(self.lines.try_iter());
+        self.output.extend(lock(&self.lines).try_iter());
     }
 
     /// Sends a line to an [interactive](Self::spawn_interactive) program, and returns its next line.
@@ -110,7 +112,7 @@ impl Process {
     pub fn ended(&mut self) -> ExitStatus {
         drop(self.input.take());
         let status = eventually("the process ends", || self.status());
-        self.output.extend(self.lines.iter());
+        self.output.extend(lock(&self.lines).iter());
         status
     }
 

@@ -37,6 +37,16 @@ impl ServerMember {
         format!("http://{}", self.peer_address)
     }
 
+    /// The port for peers.
+    pub fn peer_port(&self) -> u16 {
+        port_of(&self.peer_address)
+    }
+
+    /// The port for clients.
+    pub fn client_port(&self) -> u16 {
+        port_of(&self.client_address)
+    }
+
     /// The options of a member with data.
     pub fn restart_options(&self, data_dir: &Path) -> Vec<String> {
         vec![
@@ -63,4 +73,8 @@ impl ServerMember {
 pub fn initial_cluster<'a>(members: impl IntoIterator<Item = &'a ServerMember>) -> String {
     let named = |member: &ServerMember| format!("{}={}", member.name, member.peer_url());
     members.into_iter().map(named).collect::<Vec<_>>().join(",")
+}
+
+fn port_of(address: &str) -> u16 {
+    address.rsplit(':').next().and_then(|port| port.parse().ok()).expect("it ends with a port")
 }

@@ -3,8 +3,8 @@
 //!
 //! The programs are `$ETCD`, `$ETCDCTL` and `$ETCDUTL`, or those that are installed.
 
-use crate::support::{Server, driftless, etcd, eventually, report_skipped};
-use driftless_harness::{Process, ServerMember};
+use crate::support::{Cluster, driftless, etcd, eventually, report_skipped, server};
+use driftless_harness::{Process, READY, initial_cluster};
 use etcd_client::{
     Client, CompactionOptions, ConnectOptions, DeleteOptions, EventType, GetOptions, PutOptions,
     Txn, TxnOp, WatchOptions,
@@ -47,12 +47,18 @@ fn run(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+struct Server {
+    client_url: String,
+    _cluster: Cluster,
+}
+
 /// A single member that uses `data`, which may exist.
 fn member(program: &Path, first: &[&str], data: &Path) -> Server {
-    let alone = [ServerMember::on_loopback("m1")];
-    let mut server = Server::spawn(program, first, &alone[0], data, &alone);
-    server.expect_ready();
-    server
+    let mut cluster = Cluster::of(1);
+    let mut command = server(program, first);
+    command.args(cluster.member(1).options(data, &initial_cluster(cluster.members())));
+    cluster.start(1, command).expect(READY);
+    Server { client_url: cluster.member(1).client_url(), _cluster: cluster }
 }
 
 fn driftless_data_dir(data: &Path) -> Server {

@@ -1,5 +1,6 @@
 //! The published Rust crate `etcd-client` uses a cluster of three.
 
+use crate::support::driftless_cluster;
 use crate::support::{Cluster, eventually};
 use etcd_client::{
     Client, CompactionOptions, Compare, CompareOp, DeleteOptions, Error, EventType, GetOptions,
@@ -12,7 +13,7 @@ const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted"
 
 #[tokio::test]
 async fn etcd_client_works() {
-    let cluster = Cluster::driftless(3);
+    let cluster = driftless_cluster(3);
     let mut client = Client::connect(cluster.endpoints(), None).await.unwrap();
     puts_and_gets(&mut client).await;
     options_of_get(&mut client).await;
@@ -354,18 +355,18 @@ async fn members_and_status(cluster: &Cluster, client: &mut Client) {
     // A member publishes its client URLs when it is ready.
     let listed = eventually("members with client URLs", async || {
         let listed = client.member_list().await.unwrap();
-        assert_eq!(listed.members().len(), cluster.members.len());
+        assert_eq!(listed.members().len(), cluster.members().len());
         listed.members().iter().all(|member| !member.client_urls().is_empty()).then_some(listed)
     })
     .await;
-    for process in &cluster.members {
+    for process in cluster.members() {
         let member = listed.members().iter().find(|member| member.name() == process.name);
         let member = member.expect("each member is listed");
-        assert_eq!(member.client_urls(), std::slice::from_ref(&process.client_url));
-        assert_eq!(member.peer_urls(), std::slice::from_ref(&process.peer_url));
+        assert_eq!(member.client_urls(), [process.client_url()]);
+        assert_eq!(member.peer_urls(), [process.peer_url()]);
         assert!(!member.is_learner());
 
-        let mut alone = Client::connect([&process.client_url], None).await.unwrap();
+        let mut alone = Client::connect([process.client_url()], None).await.unwrap();
         let status = alone.status().await.unwrap();
         assert_eq!(status.header().unwrap().member_id(), member.id());
         assert_eq!(status.header().unwrap().cluster_id(), listed.header().unwrap().cluster_id());
@@ -381,8 +382,8 @@ async fn members_and_status(cluster: &Cluster, client: &mut Client) {
 async fn health(cluster: &Cluster) {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
     const SERVING: i32 = 1;
-    for process in &cluster.members {
-        let endpoint = tonic::transport::Endpoint::new(process.client_url.clone()).unwrap();
+    for process in cluster.members() {
+        let endpoint = tonic::transport::Endpoint::new(process.client_url()).unwrap();
         let mut grpc = tonic::client::Grpc::new(endpoint.connect().await.unwrap());
         grpc.ready().await.unwrap();
         // Request and response have a single field, which these types encode.
@@ -391,7 +392,7 @@ async fn health(cluster: &Cluster) {
         let answer = grpc.unary(tonic::Request::new(String::new()), path, codec).await.unwrap();
         assert_eq!(answer.into_inner(), SERVING);
 
-        let address = process.client_url.strip_prefix("http://").unwrap();
+        let address = &process.client_address;
         let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
         let request = b"GET /health HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n";
         stream.write_all(request).await.unwrap();

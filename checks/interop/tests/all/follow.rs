@@ -2,6 +2,8 @@
 //! thousands of keys at one revision, and while a member of etcd fails. Afterwards, both clusters must
 //! have the same keys, revisions, history and leases.
 
+use crate::support::etcd_cluster;
+use crate::support::driftless_cluster;
 use crate::support::{Cluster, driftless, etcd, eventually, report_skipped};
 use driftless_harness::Process;
 use etcd_client::{
@@ -116,8 +118,8 @@ async fn a_running_etcd_is_copied_without_a_gap() {
         report_skipped("following needs etcd 3.5");
         return;
     }
-    let mut source = Cluster::etcd(&program, 3);
-    let target = Cluster::driftless(1);
+    let mut source = etcd_cluster(&program, 3);
+    let target = driftless_cluster(1);
     let mut client = connect(&source).await;
     put_many(&mut client).await;
     client.put("before", "1", None).await.unwrap();
@@ -134,14 +136,14 @@ async fn a_running_etcd_is_copied_without_a_gap() {
         let all = DeleteOptions::new().with_prefix();
         let deleted = write(async || client.delete(LONG, Some(all.clone())).await).await;
         assert_eq!(deleted.deleted(), MANY as i64);
-        source.members[0].kill();
+        source.kill(1);
         drop(following);
         Process::spawn(follow(&source, &target))
     };
     let load = |number| load(client.clone(), number);
     let (.., _following) = tokio::join!(load(0), load(1), load(2), load(3), disturb);
-    source.members[0].start();
-    source.members[0].expect_ready();
+    source.restart(1);
+    source.process(1).expect(driftless_harness::READY);
 
     let switch = follow(&source, &target).args(["--switch", "--block-source"]).output().unwrap();
     let text = String::from_utf8_lossy(&switch.stdout).into_owned();

@@ -1,5 +1,6 @@
 //! `etcd-client` continues to write and watch while the leader is killed and restarted.
 
+use crate::support::driftless_cluster;
 use crate::support::{Cluster, TIMEOUT, eventually};
 use etcd_client::{Client, ConnectOptions, Error, GetOptions, WatchOptions};
 use std::collections::BTreeSet;
@@ -11,7 +12,7 @@ const PUTS: usize = 200;
 
 #[tokio::test]
 async fn puts_continue_after_the_leader_is_killed() {
-    let mut cluster = Cluster::driftless(3);
+    let mut cluster = driftless_cluster(3);
     let options = ConnectOptions::new().with_timeout(Duration::from_secs(5));
     let mut client = Client::connect(cluster.endpoints(), Some(options)).await.unwrap();
 
@@ -19,19 +20,17 @@ async fn puts_continue_after_the_leader_is_killed() {
     let watchers: Vec<_> = watchers.into_iter().map(tokio::spawn).collect();
     put_all(&mut client, 0..PUTS).await;
     let (leader, old_term) = leader(&cluster, &mut client).await;
-    cluster.members[leader].kill();
+    cluster.kill(leader);
     put_all(&mut client, PUTS..2 * PUTS).await;
-    let mut others: Vec<usize> = (0..3).collect();
-    others.remove(leader);
-    for member in others {
+    for member in (1..=3).filter(|id| *id != leader) {
         let mut alone = connect(&cluster, member).await;
         let status = alone.status().await.unwrap();
         assert!(status.raft_term() > old_term, "no new leader was elected");
         expect_all(&mut alone, 2 * PUTS, GetOptions::new()).await;
     }
 
-    cluster.members[leader].start();
-    cluster.members[leader].expect_ready();
+    cluster.restart(leader);
+    cluster.process(leader).expect(driftless_harness::READY);
     put_all(&mut client, 2 * PUTS..3 * PUTS).await;
     // Serializable reads use its own data, so they show that it has caught up.
     let mut returned = connect(&cluster, leader).await;
@@ -48,7 +47,7 @@ async fn puts_continue_after_the_leader_is_killed() {
 
     // The watchers received each event of the history exactly once.
     client.put(END, "", None).await.unwrap();
-    let history = watch_to_end(cluster.members[leader].client_url.clone()).await;
+    let history = watch_to_end(cluster.member(leader).client_url()).await;
     let keys: BTreeSet<&String> = history.events.iter().map(|event| &event.key).collect();
     assert_eq!(keys.len(), 3 * PUTS + 1);
     for (member, watcher) in watchers.into_iter().enumerate() {
@@ -107,7 +106,7 @@ async fn watch_once(endpoint: &str, watched: &mut Watched) -> Result<bool, Error
 }
 
 async fn connect(cluster: &Cluster, member: usize) -> Client {
-    Client::connect([&cluster.members[member].client_url], None).await.unwrap()
+    Client::connect([&cluster.member(member).client_url()], None).await.unwrap()
 }
 
 /// The leader and its term.
@@ -116,8 +115,7 @@ async fn leader(cluster: &Cluster, client: &mut Client) -> (usize, u64) {
     let listed = client.member_list().await.unwrap();
     let member = listed.members().iter().find(|member| member.id() == status.leader());
     let name = member.expect("there is a leader").name();
-    let place = cluster.members.iter().position(|process| process.name == name);
-    (place.expect("member of this cluster"), status.raft_term())
+    (cluster.id_of(name), status.raft_term())
 }
 
 /// Puts a key for each number. After errors such as `Unavailable`, the result is unknown, and the

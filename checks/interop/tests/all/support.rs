@@ -1,98 +1,36 @@
 //! Helpers for all tests: clusters of Driftless and of etcd.
 
-pub(crate) use driftless_harness::{TIMEOUT, eventually_async as eventually, report_skipped};
+pub(crate) use driftless_harness::{Cluster, TIMEOUT, eventually_async as eventually, report_skipped};
 
-use driftless_harness::{Process, READY, ServerMember, command, initial_cluster};
+use driftless_harness::command;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use tempfile::TempDir;
 
-/// A cluster of processes, each with its own directory. On drop, the processes are killed and their
-/// data is deleted.
-pub(crate) struct Cluster {
-    pub(crate) members: Vec<Server>,
-    _directory: TempDir,
+/// Starts this many members of Driftless, and waits until they are ready.
+pub(crate) fn driftless_cluster(members: usize) -> Cluster {
+    cluster_of(&driftless(), &["serve"], members)
 }
 
-impl Cluster {
-    /// Starts this many members of Driftless, and waits until they are ready.
-    pub(crate) fn driftless(members: usize) -> Self {
-        Self::start(&driftless(), &["serve"], members)
-    }
-
-    /// Starts a cluster of etcd; see [`etcd`] for its program.
-    pub(crate) fn etcd(program: &Path, members: usize) -> Self {
-        Self::start(program, &[], members)
-    }
-
-    fn start(program: &Path, first: &[&str], members: usize) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let all: Vec<_> =
-            (1..=members).map(|n| ServerMember::on_loopback(format!("m{n}"))).collect();
-        let token = format!("--initial-cluster-token={}", directory.path().display());
-        let first =
-            [first, &[&token, "--heartbeat-interval=50", "--election-timeout=500"]].concat();
-        let start = |member: &ServerMember| {
-            Server::spawn(program, &first, member, &directory.path().join(&member.name), &all)
-        };
-        let mut members: Vec<Server> = all.iter().map(start).collect();
-        members.iter_mut().for_each(Server::expect_ready);
-        Self { members, _directory: directory }
-    }
-
-    /// The client URLs of the members.
-    pub(crate) fn endpoints(&self) -> Vec<String> {
-        self.members.iter().map(|member| member.client_url.clone()).collect()
-    }
+/// Starts a cluster of etcd; see [`etcd`] for its program.
+pub(crate) fn etcd_cluster(program: &Path, members: usize) -> Cluster {
+    cluster_of(program, &[], members)
 }
 
-/// A member that can be restarted.
-pub(crate) struct Server {
-    pub(crate) name: String,
-    pub(crate) client_url: String,
-    pub(crate) peer_url: String,
-    command: Command,
-    process: Process,
+fn cluster_of(program: &Path, first: &[&str], members: usize) -> Cluster {
+    Cluster::of_servers(members, |cluster| {
+        let mut server = server(program, first);
+        server.arg(format!("--initial-cluster-token={}", cluster.home().display()));
+        server.args(["--heartbeat-interval=50", "--election-timeout=500"]);
+        server
+    })
 }
 
-impl Server {
-    /// Starts one of `all` members. `first` are the first arguments.
-    pub(crate) fn spawn(
-        program: &Path,
-        first: &[&str],
-        member: &ServerMember,
-        data: &Path,
-        all: &[ServerMember],
-    ) -> Self {
-        let mut command = command(program);
-        // Some tests add many users, and `etcdctl` waits only two seconds for the check of a password.
-        command
-            .args(first)
-            .args(member.options(data, &initial_cluster(all)))
-            .arg("--bcrypt-cost=4");
-        let (name, process) = (member.name.clone(), Process::spawn(&mut command));
-        Self {
-            name,
-            client_url: member.client_url(),
-            peer_url: member.peer_url(),
-            command,
-            process,
-        }
-    }
-
-    /// Starts it again after [`kill`](Self::kill).
-    pub(crate) fn start(&mut self) {
-        self.process = Process::spawn(&mut self.command);
-    }
-
-    pub(crate) fn expect_ready(&mut self) {
-        self.process.expect(READY);
-    }
-
-    /// Kills it with SIGKILL, so that it cannot write more data.
-    pub(crate) fn kill(&mut self) {
-        self.process.kill();
-    }
+/// The command of a member, without the options that place it in its cluster.
+pub(crate) fn server(program: &Path, first: &[&str]) -> Command {
+    let mut server = command(program);
+    // Some tests add many users, and `etcdctl` waits only two seconds for the check of a password.
+    server.args(first).arg("--bcrypt-cost=4");
+    server
 }
 
 /// The program of etcd (`$ETCD`, or `etcd`) and its version. `None` if it is not installed, which

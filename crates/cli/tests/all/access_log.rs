@@ -36,10 +36,10 @@ async fn it_names_the_users_of_jwt() {
 
 async fn it_names_the_users_of_tokens(tokens: impl FnOnce(&Path) -> String) {
     let mut cluster = Cluster::of(1);
-    let log = cluster.home.path().join("access.log");
+    let log = cluster.home().join("access.log");
     let options = [
         format!("--access-log={}", log.display()),
-        format!("--auth-token={}", tokens(cluster.home.path())),
+        format!("--auth-token={}", tokens(cluster.home())),
         // Hashing a password takes long in a test build.
         "--bcrypt-cost=4".to_owned(),
     ];

@@ -39,7 +39,7 @@ const ROOT: &str = "root:secret";
 fn a_snapshot_is_restored_to_a_cluster_of_three() {
     let mut old = filled();
     let expected = content(&old);
-    let file = old.home.path().join("backup.db");
+    let file = old.home().join("backup.db");
     let path = file.to_str().unwrap();
     old.changes(&["user", "add", ROOT]);
     old.exec(&["auth", "enable"]);
@@ -88,7 +88,7 @@ fn a_snapshot_is_restored_to_a_cluster_of_three() {
 fn an_imported_cluster_keeps_its_ids_and_a_bumped_one_has_higher_revisions() {
     let mut old = filled();
     let (expected, members) = (content(&old), old.listed("n1"));
-    let file = old.home.path().join("backup.db");
+    let file = old.home().join("backup.db");
     let path = file.to_str().unwrap();
     save(&old, &file);
     old.stop("n1");
@@ -128,7 +128,7 @@ fn behind_a_load_balancer_the_confirmed_member_sends_the_snapshot() {
     clusters[0].exec(&["put", "k", "acknowledged"]);
     let endpoints =
         crate::common::network::balance(clusters.iter().map(|it| it.endpoint("n1")).collect());
-    let file = clusters[0].home.path().join("backup.db");
+    let file = clusters[0].home().join("backup.db");
     crate::common::Client { endpoints }.exec(&["snapshot", "save", file.to_str().expect("UTF-8")]);
     let saved = fs::read(&file).expect("the snapshot");
     assert!(saved.windows(12).any(|bytes| bytes == b"acknowledged"));
@@ -137,10 +137,10 @@ fn behind_a_load_balancer_the_confirmed_member_sends_the_snapshot() {
 #[test]
 fn damaged_snapshots_are_refused() {
     let cluster = filled();
-    let file = cluster.home.path().join("backup.db");
+    let file = cluster.home().join("backup.db");
     let path = file.to_str().unwrap();
     save(&cluster, &file);
-    let dir = cluster.home.path().join("restored");
+    let dir = cluster.home().join("restored");
     let restore = || driftless(["snapshot", "restore", path, "--data-dir", dir.to_str().unwrap()]);
     let whole = fs::read(&file).unwrap();
     let mut damaged = whole.clone();
@@ -178,7 +178,7 @@ fn an_import_keeps_learners_and_witnesses() {
     // An import keeps 8 MiB of values in memory.
     let load = ["--load", "--keep-keys", "--keyspace=120", "--value-size=100000", "--seconds=1"];
     cluster.exec(&[&["bench", "get", "--warmup=1ms", "--clients=4"], &load[..]].concat());
-    let file = cluster.home.path().join("backup.db");
+    let file = cluster.home().join("backup.db");
     save(&cluster, &file);
     for name in names {
         cluster.kill(name);
@@ -222,7 +222,7 @@ fn an_import_keeps_learners_and_witnesses() {
 #[test]
 fn a_restored_member_takes_the_name_of_each_start() {
     let mut cluster = filled();
-    let (file, dir) = (cluster.home.path().join("backup.db"), cluster.data_dir("n2"));
+    let (file, dir) = (cluster.home().join("backup.db"), cluster.data_dir("n2"));
     save(&cluster, &file);
     let (file, dir) = (file.to_str().unwrap(), dir.to_str().unwrap());
     succeeded(&driftless(["snapshot", "restore", file, "--data-dir", dir]));

@@ -255,8 +255,7 @@ fn an_isolated_member_returns_no_stale_data() {
 fn names_cannot_add_lines_or_control_the_terminal() {
     let name = "a\nforged\x1b[2J\u{9b}";
     let mut cluster = Cluster::of(1);
-    let (_, client_port, peer_port) = cluster.places[0].clone();
-    cluster.places[0] = (name.to_owned(), client_port, peer_port);
+    name.clone_into(&mut cluster.members.member_mut(1).name);
     cluster.start(name, "new", &cluster.initial_cluster(1), &[]);
     cluster.expect_ready(name);
     let mut outputs = vec![cluster.process(name).output.join("\n")];
@@ -285,7 +284,7 @@ fn names_cannot_add_lines_or_control_the_terminal() {
 fn a_running_command_uses_its_replaced_certificate() {
     let mut cluster = Cluster::of(2);
     let [server, client] = ["server.pem", "client.pem"]
-        .map(|name| cluster.home.path().join(name).to_str().unwrap().to_owned());
+        .map(|name| cluster.home().join(name).to_str().unwrap().to_owned());
     let renew = |path: &str| {
         let created = self_signed(vec!["127.0.0.1".to_owned()], 1).unwrap();
         std::fs::write(path, created.certificate + &created.key).unwrap();

@@ -49,9 +49,9 @@ struct Writer {
 
 impl Writer {
     async fn new(cluster: &Cluster) -> Self {
-        let members = cluster.running.iter().map(|(name, _)| {
-            let url = format!("http://{}", cluster.endpoint(name));
-            (name.clone(), Endpoint::from_shared(url).unwrap().connect_lazy())
+        let members = cluster.running().into_iter().map(|name| {
+            let url = format!("http://{}", cluster.endpoint(&name));
+            (name, Endpoint::from_shared(url).unwrap().connect_lazy())
         });
         let members: Vec<_> = members.collect();
         let mut leases = Vec::new();
@@ -257,7 +257,7 @@ fn a_grant_that_changes_nothing_saves_no_snapshot() {
     let grant = ["role", "grant-permission", "app", "read", "key"];
     cluster.changes(&["role", "add", "app"]);
     cluster.exec(&grant);
-    let directory = cluster.home.path().join("backup");
+    let directory = cluster.home().join("backup");
     let backup = start_backup(&cluster, &directory, "1h");
 
     for _ in 0..3 {
@@ -268,7 +268,7 @@ fn a_grant_that_changes_nothing_saves_no_snapshot() {
     }
     stop(backup);
     assert_eq!(snapshots(&directory), 1);
-    let file = cluster.home.path().join("last.db");
+    let file = cluster.home().join("last.db");
     let is_exported =
         driftless(["backup", "export", directory.to_str().unwrap(), file.to_str().unwrap()]);
     assert_eq!(is_exported.status.success(), verify(&directory, &[]).status.success());
@@ -277,7 +277,7 @@ fn a_grant_that_changes_nothing_saves_no_snapshot() {
 #[test]
 fn a_backup_does_not_verify_while_it_cannot_record_or_is_too_old() {
     let cluster = Cluster::of_one();
-    let directory = cluster.home.path().join("backup");
+    let directory = cluster.home().join("backup");
     let backup = start_backup(&cluster, &directory, "1h");
     succeeded(&verify(&directory, &["--max-age", "1h"]));
     stop(backup);

@@ -40,7 +40,7 @@ fn expect_no_harm(cluster: &mut Cluster) {
     for name in ORIGINALS {
         put_at(cluster, name);
     }
-    cluster.running.clear();
+    cluster.members.kill_all();
     start_originals(cluster, &[]);
     for name in ORIGINALS {
         put_at(cluster, name);
@@ -100,7 +100,7 @@ fn cluster_with_wiped_first_member() -> Cluster {
         assert!(!client.run(&["put", "key", "lost", "--timeout=1s"]).status.success());
     }
     assert_eq!(cluster.process("n1").ended().code(), Some(2));
-    cluster.running.retain(|it| it.0 != "n1");
+    cluster.kill("n1");
     cluster
 }
 
@@ -124,7 +124,7 @@ fn a_wiped_first_member_acknowledges_nothing_and_can_be_replaced() {
 #[test]
 fn a_wiped_first_member_stays_refused_until_the_operator_keeps_its_cluster() {
     let mut cluster = cluster_with_wiped_first_member();
-    cluster.running.clear();
+    cluster.members.kill_all();
     assert!(
         cluster
             .refused("n1", "new", &cluster.initial_cluster(1))
@@ -151,7 +151,7 @@ fn a_wiped_first_member_stays_refused_until_the_operator_keeps_its_cluster() {
 fn after_a_majority_has_begun_anew_the_verdict_names_both_histories() {
     let mut cluster = Cluster::of_three();
     put_at(&cluster, "n3");
-    cluster.running.clear();
+    cluster.members.kill_all();
     for name in ["n1", "n2"] {
         std::fs::remove_dir_all(cluster.data_dir(name)).unwrap();
         cluster.start(name, "new", &cluster.initial_cluster(3), &[]);

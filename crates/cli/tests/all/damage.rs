@@ -136,7 +136,7 @@ pub(crate) fn cluster_with_values(values: [&str; 3]) -> Cluster {
     let cluster = Cluster::of(3);
     let all = cluster.initial_cluster(3);
     let restore = |value: &str, name: &str, directory: &Path| {
-        let file = cluster.home.path().join(format!("{value:.8}.db"));
+        let file = cluster.home().join(format!("{value:.8}.db"));
         if !file.exists() {
             let mut source = Cluster::of(1);
             source.start("n1", "new", &source.initial_cluster(1), &[]);

@@ -35,8 +35,7 @@ fn etcd(cluster: &Cluster, name: &str, more: &[&str]) -> Command {
 }
 
 fn start_etcd(cluster: &mut Cluster, name: &str, more: &[&str]) {
-    let process = Process::spawn(etcd(cluster, name, more));
-    cluster.running.push((name.to_owned(), process));
+    cluster.launch(name, etcd(cluster, name, more));
 }
 
 fn etcdctl(endpoint: &str, words: &str) -> Command {
@@ -125,7 +124,7 @@ fn members_are_handed_back_in_any_order_under_load() {
             } else {
                 cluster.stop(name);
             }
-            let wal = format!("--wal-dir={}", cluster.home.path().join(name).join("log").display());
+            let wal = format!("--wal-dir={}", cluster.home().join(name).join("log").display());
             let options = if random.bool() { vec![&*wal] } else { Vec::new() };
             succeeded(&hand_back(&cluster, name, &options));
             start_etcd(&mut cluster, name, &options);
@@ -169,7 +168,7 @@ fn the_cluster_version_does_not_fall_while_a_member_is_down() {
         signal(cluster.process(name).pid(), Signal::TERM);
         cluster.process(name).ended();
     }
-    cluster.running.clear();
+    cluster.members.kill_all();
     start(&mut cluster, &NAMES);
     for _ in 0..3 {
         cluster.exec(&["put", "k", "v"]);
@@ -293,7 +292,7 @@ fn uncommitted_entries_have_the_same_effect_in_etcd() {
 fn a_refused_hand_back_changes_nothing_and_an_interrupted_one_is_repeated() {
     let mut cluster = Cluster::of(3);
     let alone = cluster.initial_cluster(1);
-    let (member, wal) = (cluster.data_dir("n1").join("member"), cluster.home.path().join("wal"));
+    let (member, wal) = (cluster.data_dir("n1").join("member"), cluster.home().join("wal"));
     let option = format!("--wal-dir={}", wal.display());
     cluster.start("n1", "new", &alone, &[&option]);
     cluster.expect_ready("n1");

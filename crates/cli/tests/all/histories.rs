@@ -34,7 +34,7 @@ fn a_member_that_etcd_has_removed_stays_out_after_a_migration_and_after_a_rollba
     let mut migration = Migration::of_etcd(3, false);
     migration.cluster.kill("n1");
     raise_term(&migration, ["n2", "n3"]);
-    migration.cluster.running.clear();
+    migration.cluster.members.kill_all();
     migration.start("etcd", "n1", &["--force-new-cluster"]);
     migration.etcdctl("n1", &["put", "acknowledged", "v"]);
     migration.migrate("n1", &[]);
@@ -60,7 +60,7 @@ fn a_member_whose_copy_was_put_back_neither_elects_nor_joins_a_leftover_one() {
         }
         let mut migration = Migration::of_etcd(3, false);
         migration.etcdctl("n1", &["put", "common", "v"]);
-        migration.cluster.running.clear();
+        migration.cluster.members.kill_all();
         let folders = ["n1", "n2"].map(|name| migration.cluster.data_dir(name));
         for folder in &folders {
             succeeded(
@@ -76,7 +76,7 @@ fn a_member_whose_copy_was_put_back_neither_elects_nor_joins_a_leftover_one() {
             migration.start(if has_migrated { "driftless" } else { "etcd" }, name, &[]);
         }
         raise_term(&migration, ["n3", "n2"]);
-        migration.cluster.running.clear();
+        migration.cluster.members.kill_all();
         for folder in &folders {
             fs::remove_dir_all(folder)
                 .and_then(|()| fs::rename(folder.with_extension("copy"), folder))
@@ -111,7 +111,7 @@ fn etcd_keeps_out_a_member_that_has_missed_a_restore_with_a_label() {
         migration.start("driftless", name, &[]);
     }
     let (old_id, _) = migration.members("n1");
-    let file = migration.cluster.home.path().join("before.db").display().to_string();
+    let file = migration.cluster.home().join("before.db").display().to_string();
     succeeded(&driftless([
         "snapshot",
         "save",
@@ -120,7 +120,7 @@ fn etcd_keeps_out_a_member_that_has_missed_a_restore_with_a_label() {
         &migration.cluster.endpoint("n1"),
     ]));
     raise_term(&migration, ["n3", "n2"]);
-    migration.cluster.running.clear();
+    migration.cluster.members.kill_all();
     for name in ["n1", "n2"] {
         let mut restore = command(DRIFTLESS);
         restore.args(["snapshot", "restore", &file, "--replace=a", "--name", name]);
@@ -136,7 +136,7 @@ fn etcd_keeps_out_a_member_that_has_missed_a_restore_with_a_label() {
     }
     migration.etcdctl("n1", &["put", "acknowledged", "v"]);
     assert_ne!(migration.members("n1").0, old_id);
-    migration.cluster.running.clear();
+    migration.cluster.members.kill_all();
     for name in ["n3", "n1", "n2"] {
         let text = succeeded(&driftless([
             "hand-back",
@@ -151,11 +151,11 @@ fn etcd_keeps_out_a_member_that_has_missed_a_restore_with_a_label() {
 #[test]
 fn a_hand_back_warns_of_a_restore_that_has_kept_the_cluster_id() {
     let mut cluster = Cluster::of_one();
-    let (file, root) = (cluster.home.path().join("a.db"), cluster.data_dir("n1"));
+    let (file, root) = (cluster.home().join("a.db"), cluster.data_dir("n1"));
     cluster.exec(&["snapshot", "save", file.to_str().unwrap()]);
     cluster.stop("n1");
     // The folders that release 0.1.4 leaves: a restore without a label has its IDs.
-    let kept = cluster.home.path().join("replacement.monday.1.done");
+    let kept = cluster.home().join("replacement.monday.1.done");
     fs::create_dir(&kept).and_then(|()| fs::rename(&root, kept.join("old"))).unwrap();
     let mut restore = command(DRIFTLESS);
     restore

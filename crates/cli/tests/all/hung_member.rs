@@ -16,7 +16,7 @@ fn no_command_waits_for_a_hung_member() {
     eventually("the others serve", || {
         others.run(&["get", "k", "--count", "--timeout=1s"]).status.success().then_some(())
     });
-    let file = cluster.home.path().join("backup.db");
+    let file = cluster.home().join("backup.db");
     let client = cluster.client();
     // A command that waits for the timeout does not end within the time of this test.
     let start = |line: &[&str]| client.spawn(&[&["--command-timeout", "10m"], line].concat());

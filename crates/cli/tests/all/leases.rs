@@ -139,7 +139,8 @@ fn read_now(cluster: &Cluster, name: &str) -> String {
 }
 
 fn pid_of(cluster: &Cluster, name: &str) -> i32 {
-    cluster.running.iter().find(|running| running.0 == name).expect("member is running").1.pid()
+    let id = cluster.members.id_of(name);
+    cluster.members.running().find(|it| it.0 == id).expect("member is running").1.pid()
 }
 
 fn begin_reading(cluster: &Cluster, name: &str) -> Child {

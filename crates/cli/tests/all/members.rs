@@ -77,8 +77,7 @@ fn members_are_added_and_removed() {
     let all = cluster.initial_cluster(3);
     cluster.start(to, "existing", &all, &[]);
     cluster.expect_removed(to);
-    let left = cluster.running.iter().map(|running| running.0.clone()).collect::<Vec<_>>();
-    for name in left {
+    for name in cluster.running() {
         cluster.stop(&name);
     }
 }
@@ -106,9 +105,9 @@ fn members_that_exchange_their_addresses_find_each_other() {
         cluster.stop(name);
     }
 
-    let ports = names.map(|name| cluster.place(name).2);
+    let ports = names.map(|name| cluster.member(name).peer_port());
     for at in 0..3 {
-        cluster.places[at].2 = ports[(at + 1) % 3];
+        cluster.set_peer_port(names[at], ports[(at + 1) % 3]);
     }
     let all = cluster.initial_cluster(3);
     for name in names {
@@ -136,8 +135,7 @@ fn a_member_moves_to_another_address_and_whole_clusters_restart() {
     cluster.stop("n4");
     let moved = cluster.peer_url("n5");
     cluster.exec(&["member", "update", "n4", "--peer-urls", &moved]);
-    let at = cluster.places.iter().position(|place| place.0 == "n4").unwrap();
-    cluster.places[at].2 = cluster.places[4].2;
+    cluster.set_peer_port("n4", cluster.member("n5").peer_port());
     let all = cluster.initial_cluster(4);
     cluster.start("n4", "existing", &all, &[]);
     cluster.expect_ready("n4");
@@ -214,7 +212,7 @@ fn a_founding_member_changes_its_address() {
     cluster.stop("n2");
     let moved = cluster.peer_url("n4");
     cluster.exec(&["member", "update", "n2", "--peer-urls", &moved]);
-    cluster.places[1].2 = cluster.place("n4").2;
+    cluster.set_peer_port("n2", cluster.member("n4").peer_port());
     let all = cluster.initial_cluster(3);
     cluster.start("n2", "new", &all, &[]);
     cluster.expect_ready("n2");

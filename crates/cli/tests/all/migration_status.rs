@@ -72,7 +72,7 @@ fn walk(has_tls: bool) {
         (!sees("n1") && !sees("n2")).then_some(())
     });
     walk.expect("serves 0 runs-etcd:n3");
-    walk.set_peer_port("n3", walk.migration.cluster.place("n3").2);
+    walk.set_peer_port("n3", walk.migration.cluster.member("n3").peer_port());
 
     walk.switch("driftless", "n3");
     walk.expect("serves 1");
@@ -123,8 +123,11 @@ impl Walk {
     fn start(&mut self, program: &str, name: &str) {
         let cluster = &self.migration.cluster;
         let own = [
-            format!("--advertise-client-urls=https://localhost:{}", cluster.place(name).1),
-            format!("--cert-file={}/cert-with-localhost", cluster.home.path().display()),
+            format!(
+                "--advertise-client-urls=https://localhost:{}",
+                cluster.member(name).client_port()
+            ),
+            format!("--cert-file={}/cert-with-localhost", cluster.home().display()),
         ];
         let own = own.iter().map(String::as_str).filter(|_| (self.scheme, name) == ("https", "n1"));
         self.migration.start(program, name, &own.collect::<Vec<_>>());
@@ -174,8 +177,8 @@ impl Walk {
 
     #[track_caller]
     fn expect(&self, expected: &str) {
-        let running = self.migration.cluster.running.iter().map(|it| it.0.as_str());
-        self.expect_at(&running.collect::<Vec<_>>(), expected);
+        let running = self.migration.cluster.running();
+        self.expect_at(&running.iter().map(String::as_str).collect::<Vec<_>>(), expected);
     }
 
     #[track_caller]

@@ -54,7 +54,7 @@ fn a_mount_point_is_refused_only_by_the_commands_that_rename_it() {
         return;
     }
     let mut cluster = Cluster::of(1);
-    let home = cluster.home.path().to_owned();
+    let home = cluster.home().to_owned();
     cluster.start(
         "n1",
         "new",

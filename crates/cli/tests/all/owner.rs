@@ -13,7 +13,7 @@ fn root_leaves_files_that_the_user_of_the_member_can_open() {
         return report_skipped("only root can give files away");
     }
     let mut cluster = Cluster::of_one();
-    let at = |name: &str| cluster.home.path().join(name).to_str().unwrap().to_owned();
+    let at = |name: &str| cluster.home().join(name).to_str().unwrap().to_owned();
     let [file, service, data, wal, imported, private] =
         ["a.db", "service", "service/a/data", "service/b/wal", "service/imported", "private"]
             .map(at);

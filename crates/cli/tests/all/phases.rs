@@ -231,7 +231,7 @@ fn a_survivor_saves_no_snapshot_and_names_the_remedy() {
     cluster.exec(&["auth", "enable"]);
     cluster.kill("n2");
     cluster.kill("n3");
-    let file = cluster.home.path().join("backup.db");
+    let file = cluster.home().join("backup.db");
     let save = as_root(&["snapshot", "save", file.to_str().expect("UTF-8")]);
     let text = failed(&cluster.run(&save), 3);
     assert!(text.contains("driftless recover") && !file.exists(), "{text}");

@@ -128,7 +128,7 @@ fn certificates_that_the_next_connection_would_refuse_keep_members_from_stopping
     }
 
     // The client keeps the old CA, and can still verify the members.
-    let home = migration.cluster.home.path().to_owned();
+    let home = migration.cluster.home().to_owned();
     let old = ["ca", "cert", "key"].map(|file| fs::read(home.join(file)).unwrap());
     migration.use_tls();
     let new = ["ca", "cert", "key"].map(|file| fs::read(home.join(file)).unwrap());

@@ -33,13 +33,13 @@ fn is_refused(cluster: &mut Cluster, options: &[&str], cause: &str) {
     cluster.start("n1", "new", &cluster.initial_cluster(1), options);
     cluster.process("n1").expect(cause);
     assert_eq!(cluster.process("n1").ended().code(), Some(2));
-    cluster.running.clear();
+    cluster.members.kill_all();
 }
 
 #[test]
 fn a_member_starts_only_with_its_current_log() {
     let mut cluster = Cluster::of(1);
-    let [wal, moved, copy] = ["wal", "moved", "copy"].map(|it| cluster.home.path().join(it));
+    let [wal, moved, copy] = ["wal", "moved", "copy"].map(|it| cluster.home().join(it));
     let data = cluster.data_dir("n1");
     serves(&mut cluster, &[], 0);
     // The log moves out of the data directory, after an interrupted attempt. etcd's files stay.
@@ -72,7 +72,7 @@ fn a_member_starts_only_with_its_current_log() {
 #[test]
 fn a_moved_log_needs_no_access_to_its_old_place() {
     let mut cluster = Cluster::of(1);
-    let [wal, moved] = ["wal", "moved"].map(|it| cluster.home.path().join(it));
+    let [wal, moved] = ["wal", "moved"].map(|it| cluster.home().join(it));
     serves(&mut cluster, &["--wal-dir", text(&wal)], 0);
     fs::rename(&wal, &moved).unwrap();
     // Not even root can read a link to itself.
@@ -86,13 +86,13 @@ fn a_moved_log_needs_no_access_to_its_old_place() {
 fn a_survivor_is_verified_and_recovered_with_its_log_at_a_new_path() {
     let mut cluster = Cluster::of(2);
     let [wal, other, moved, twin, twin_wal] =
-        ["wal", "other", "moved", "twin", "twin-wal"].map(|it| cluster.home.path().join(it));
+        ["wal", "other", "moved", "twin", "twin-wal"].map(|it| cluster.home().join(it));
     let (all, data) = (cluster.initial_cluster(2), cluster.data_dir("n1"));
     cluster.start("n1", "new", &all, &["--wal-dir", text(&wal)]);
     cluster.start("n2", "new", &all, &["--wal-dir", text(&other)]);
     cluster.expect_ready("n1");
     cluster.exec(&["put", "key0", "value"]);
-    cluster.running.clear();
+    cluster.members.kill_all();
     let recover = |data, wal| driftless(["recover", text(data), "--wal-dir", text(wal)]);
 
     // A copy of the data directory needs its own copy of the log.
@@ -115,7 +115,7 @@ fn a_survivor_is_verified_and_recovered_with_its_log_at_a_new_path() {
 #[test]
 fn a_restore_puts_the_log_into_the_wal_directory() {
     let mut cluster = Cluster::of(1);
-    let [wal, file] = ["wal", "backup.db"].map(|it| cluster.home.path().join(it));
+    let [wal, file] = ["wal", "backup.db"].map(|it| cluster.home().join(it));
     let (data, options) = (cluster.data_dir("n1"), ["--wal-dir", text(&wal)]);
     cluster.start("n1", "new", &cluster.initial_cluster(1), &options);
     cluster.expect_ready("n1");
@@ -192,7 +192,7 @@ fn a_force_option_that_was_left_in_place_removes_no_member() {
     // Release 0.1.7 has no record of the previous start.
     for has_record in [true, false] {
         let mut cluster = Cluster::of_three();
-        cluster.running.clear();
+        cluster.members.kill_all();
         cluster.restart("n1", FORCE);
         cluster.expect_ready("n1");
         cluster.changes(&["member", "add", "n2", "--peer-urls", &cluster.peer_url("n2")]);
@@ -201,7 +201,7 @@ fn a_force_option_that_was_left_in_place_removes_no_member() {
         cluster.expect_ready("n2");
         eventually("n2 votes", || cluster.kinds().iter().all(|it| it.1 == "voter").then_some(()));
 
-        cluster.running.clear();
+        cluster.members.kill_all();
         if !has_record {
             fs::remove_file(cluster.files("n1").join("last-start")).unwrap();
         }
@@ -216,7 +216,7 @@ fn a_force_option_that_was_left_in_place_removes_no_member() {
 #[test]
 fn a_copy_cannot_use_the_log_of_its_original_but_a_moved_directory_can() {
     let mut cluster = Cluster::of(1);
-    let [wal, duplicate] = ["wal", "duplicate"].map(|it| cluster.home.path().join(it));
+    let [wal, duplicate] = ["wal", "duplicate"].map(|it| cluster.home().join(it));
     let options = ["--wal-dir", text(&wal), "--data-dir", text(&duplicate)];
     serves(&mut cluster, &options[..2], 0);
 

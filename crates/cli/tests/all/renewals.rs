@@ -13,7 +13,7 @@ fn put(cluster: &Cluster, key: &str) -> i64 {
 }
 
 fn save(cluster: &Cluster, more: &[&str]) -> String {
-    let file = cluster.home.path().join("backup.db").to_str().unwrap().to_owned();
+    let file = cluster.home().join("backup.db").to_str().unwrap().to_owned();
     cluster.exec(&[&["snapshot", "save", &file], more].concat());
     file
 }
@@ -61,7 +61,7 @@ fn watchers_notice_each_restore_and_a_restart_changes_nothing() {
             succeeded(&restore(&cluster, name, 3, &file, &["--replace", label]));
         }
         start(&mut cluster, &ALL[..2]);
-        let renewed = cluster.home.path().join(label);
+        let renewed = cluster.home().join(label);
         cluster.exec(&["snapshot", "save", renewed.to_str().unwrap()]);
         succeeded(&restore(&Cluster::of(1), "n1", 1, renewed.to_str().unwrap(), &[]));
         seen = expect_gap(&cluster, seen);
@@ -148,7 +148,7 @@ fn watchers_notice_a_recovery() {
         let mut cluster = Cluster::of_three();
         cluster.kill("n1");
         let seen = put(&cluster, "lost");
-        cluster.running.clear();
+        cluster.members.kill_all();
 
         if is_forced {
             cluster.restart("n1", &["--force-new-cluster"]);
@@ -225,9 +225,9 @@ fn clusters_from_one_file_refuse_each_others_tokens() {
 fn a_snapshot_replaces_only_an_older_one_of_its_history() {
     let mut cluster = Cluster::of_one();
     let is_kept = |cluster: &Cluster, number: u32| {
-        cluster.home.path().join(format!("backup.db.kept-{number}")).exists()
+        cluster.home().join(format!("backup.db.kept-{number}")).exists()
     };
-    let file = cluster.home.path().join("backup.db").to_str().unwrap().to_owned();
+    let file = cluster.home().join("backup.db").to_str().unwrap().to_owned();
     let save = |cluster: &Cluster| succeeded(&cluster.run(&["snapshot", "save", &file]));
     for _ in 0..3 {
         let revision = put(&cluster, "key");

@@ -9,7 +9,7 @@ use std::process::Output;
 /// Runs a command in the cluster's directory, in which the data directories have the members' names.
 fn run(cluster: &Cluster, line: &str) -> Output {
     let mut driftless = command(DRIFTLESS);
-    driftless.current_dir(&cluster.home).env("DRIFTLESS_ENDPOINTS", cluster.client().endpoints);
+    driftless.current_dir(cluster.home()).env("DRIFTLESS_ENDPOINTS", cluster.client().endpoints);
     driftless.args(line.split_whitespace()).output().unwrap()
 }
 
@@ -28,7 +28,7 @@ fn refuses(cluster: &Cluster, line: &str, expected: &str) {
 #[test]
 fn a_moment_replaces_the_data_and_the_log_of_a_member_until_it_is_undone() {
     let mut cluster = Cluster::of(1);
-    let wal = format!("--wal-dir={}", cluster.home.path().join("wal").display());
+    let wal = format!("--wal-dir={}", cluster.home().join("wal").display());
     let all = cluster.initial_cluster(1);
     let start = |cluster: &mut Cluster, value| {
         cluster.start("n1", "new", &all, &[&wal]);
@@ -111,7 +111,7 @@ fn a_member_that_loses_its_disk_after_a_restore_returns_with_its_usual_options()
     let mut cluster = Cluster::of_three();
     cluster.exec(&["put", "key", "kept"]);
     says(&cluster, "snapshot save a.db", "a.db");
-    cluster.running.clear();
+    cluster.members.kill_all();
     let all = cluster.initial_cluster(3);
     for name in ["n1", "n2", "n3"] {
         let member = format!(
@@ -214,13 +214,13 @@ fn a_recovery_refuses_a_copy_that_names_the_log_of_the_original() {
     cluster.start("n1", "new", &all, &[&wal]);
     cluster.start("n2", "new", &all, &[]);
     cluster.expect_ready("n1");
-    cluster.running.clear();
+    cluster.members.kill_all();
     let mut copy = command("cp");
-    succeeded(&copy.current_dir(&cluster.home).args(["-r", "n1", "copy"]).output().unwrap());
+    succeeded(&copy.current_dir(cluster.home()).args(["-r", "n1", "copy"]).output().unwrap());
     refuses(&cluster, "recover copy", "belongs to the member in");
     says(&cluster, "recover n1", "`driftless data set-aside`");
 }
 
 fn at(cluster: &Cluster, name: &str) -> String {
-    cluster.home.path().join(name).to_str().unwrap().to_owned()
+    cluster.home().join(name).to_str().unwrap().to_owned()
 }

@@ -19,9 +19,9 @@ fn restore(cluster: &Cluster, file: &Path, (name, members): (&str, &str), direct
 fn all_members_return_under_new_peer_urls() {
     let (mut cluster, elsewhere) = (Cluster::of_three(), Cluster::of(3));
     cluster.exec(&["put", "k", "kept"]);
-    for (at, name) in NAMES.into_iter().enumerate() {
+    for name in NAMES {
         cluster.kill(name);
-        cluster.places[at].2 = elsewhere.places[at].2;
+        cluster.set_peer_port(name, elsewhere.member(name).peer_port());
     }
     let all = cluster.initial_cluster(3);
     for name in NAMES {
@@ -44,7 +44,7 @@ fn all_members_return_under_new_peer_urls() {
 #[test]
 fn only_the_wrongly_restored_member_is_advised_to_discard_its_data() {
     let mut cluster = Cluster::of_three();
-    let (file, all) = (cluster.home.path().join("backup.db"), cluster.initial_cluster(3));
+    let (file, all) = (cluster.home().join("backup.db"), cluster.initial_cluster(3));
     cluster.exec(&["snapshot", "save", file.to_str().unwrap()]);
     cluster.stop("n3");
     fs::remove_dir_all(cluster.data_dir("n3").join("member")).unwrap();
@@ -64,7 +64,7 @@ fn only_the_wrongly_restored_member_is_advised_to_discard_its_data() {
 #[test]
 fn the_folder_member_is_wiped_and_replaced_as_with_etcd() {
     let mut cluster = Cluster::of(1);
-    let (file, alone) = (cluster.home.path().join("backup.db"), cluster.initial_cluster(1));
+    let (file, alone) = (cluster.home().join("backup.db"), cluster.initial_cluster(1));
     let member = cluster.data_dir("n1").join("member");
     let value = |cluster: &mut Cluster| {
         cluster.start("n1", "new", &alone, &[]);

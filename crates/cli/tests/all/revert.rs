@@ -110,7 +110,7 @@ fn exactly_the_allowed_keys_return_to_their_old_state() {
     let mut cluster = Cluster::of(1);
     cluster.start("n1", "new", &cluster.initial_cluster(1), &["--max-txn-ops=7"]);
     cluster.expect_ready("n1");
-    let directory = cluster.home.path().join("backup");
+    let directory = cluster.home().join("backup");
     let _backup = start_backup(&cluster, &directory, "1h");
     let store = Store::of(&cluster);
 
@@ -183,7 +183,7 @@ fn follow_guide(cluster: &Cluster, heading: &str, revision: i64) -> String {
         &format!("set -e -o pipefail; driftless() {{ \"$program\" \"$@\"; }}\n{commands}"),
     ]);
     bash.env("program", DRIFTLESS).env("DRIFTLESS_ENDPOINTS", cluster.client().endpoints);
-    let output = bash.current_dir(cluster.home.path()).output().unwrap();
+    let output = bash.current_dir(cluster.home()).output().unwrap();
     succeeded(&output)
 }
 
@@ -191,7 +191,7 @@ fn follow_guide(cluster: &Cluster, heading: &str, revision: i64) -> String {
 fn the_guide_undoes_a_deletion_and_loses_no_write_of_a_client() {
     const KEYS: usize = 3000;
     let mut cluster = patient_cluster();
-    let directory = cluster.home.path().join("backup");
+    let directory = cluster.home().join("backup");
     let _backup = start_backup(&cluster, &directory, "1h");
     let store = Store::of(&cluster);
 
@@ -289,7 +289,7 @@ fn the_history_has_each_change_once_and_names_what_it_lacks() {
     let cluster = Cluster::of_one();
     let store = Store::of(&cluster);
     store.put("before", "the backup", 0);
-    let directory = cluster.home.path().join("backup");
+    let directory = cluster.home().join("backup");
     let mut random = Rng::with_seed(1);
     for _ in 0..3 {
         let _backup = start_backup(&cluster, &directory, "1s");
@@ -335,7 +335,7 @@ fn the_history_has_each_change_once_and_names_what_it_lacks() {
 fn mistakes_are_named_and_change_nothing() {
     let (cluster, other) = (Cluster::of_one(), Cluster::of_one());
     other.exec(&["put", "app/key", "of the other cluster"]);
-    let directory = other.home.path().join("backup");
+    let directory = other.home().join("backup");
     let _backup = start_backup(&other, &directory, "1h");
     cluster.exec(&["put", "app/key", "v"]);
     cluster.exec(&["del", "app/key"]);
@@ -350,7 +350,7 @@ fn mistakes_are_named_and_change_nothing() {
     assert!(
         failed(&cluster.run(&["revert", "app/key", "--to-time", "1m ago"]), 2).contains("--backup")
     );
-    let empty = cluster.home.path().to_str().unwrap();
+    let empty = cluster.home().to_str().unwrap();
     assert!(
         failed(&cluster.run(&revert("2", &["--backup", empty])), 1).contains("not a directory of")
     );

@@ -206,7 +206,7 @@ impl Rollout {
     }
 
     fn start_without_volume(&mut self, name: &str) {
-        let elsewhere = self.migration.cluster.home.path().join("elsewhere");
+        let elsewhere = self.migration.cluster.home().join("elsewhere");
         let options = self.migration.options(name);
         let mut serve = command(DRIFTLESS);
         serve.arg("serve").args(options.iter().filter(|it| !it.starts_with("--wal-dir")));

@@ -19,7 +19,7 @@ fn a_client_command_warns_about_a_misspelled_variable() {
 #[test]
 fn members_bootstrap_and_join_with_any_spelling_of_their_addresses() {
     let mut cluster = Cluster::of(2);
-    let [n1, n2] = ["n1", "n2"].map(|name| cluster.place(name).2);
+    let [n1, n2] = ["n1", "n2"].map(|name| cluster.member(name).peer_port());
     let (listed, own) = ("http://[::ffff:7f00:1]", "http://[0:0:0:0:0:FFFF:127.0.0.1]");
     let start = |cluster: &mut Cluster, name, port, state, all: &str| {
         let options =
@@ -35,7 +35,7 @@ fn members_bootstrap_and_join_with_any_spelling_of_their_addresses() {
     assert!(failed(&add(format!("{own}:{n1}")), 1).contains("already"));
     succeeded(&add(format!("{listed}:{n2}")));
     start(&mut cluster, "n2", n2, "existing", &format!("n1={own}:{n1},n2={own}:{n2}"));
-    let endpoint = format!("[::ffff:127.0.0.1]:{}", cluster.place("n2").1);
+    let endpoint = format!("[::ffff:127.0.0.1]:{}", cluster.member("n2").client_port());
     let client = crate::common::Client { endpoints: endpoint };
     client.exec(&["put", "a", "1"]);
 }

@@ -32,7 +32,7 @@ fn start(size: usize) -> (Cluster, Vec<Member>) {
     let mut cluster = Cluster::of(3);
     let all = cluster.initial_cluster(size);
     let mut names: Vec<String> = (1..=size).map(|number| format!("n{number}")).collect();
-    let home = cluster.home.path().to_owned();
+    let home = cluster.home().to_owned();
     let log = |name: &str| home.join(format!("{name}.log"));
     for name in &names {
         let outputs = format!("--log-outputs={}", log(name).display());

@@ -23,7 +23,7 @@ fn notifications_until(manager: &UnixDatagram, last: &str) -> Vec<String> {
 #[test]
 fn the_service_manager_is_notified_of_start_and_stop() {
     let cluster = Cluster::of(1);
-    let mut variables = vec![cluster.home.path().join("notify").display().to_string()];
+    let mut variables = vec![cluster.home().join("notify").display().to_string()];
     if !driftless_harness::skip_without_linux("a socket in the abstract namespace") {
         variables.push(format!("@driftless-test-{}", std::process::id()));
     }
@@ -59,11 +59,12 @@ fn a_member_without_a_majority_is_ready_only_while_no_other_member_rejects_it() 
     // The others now require TLS at their peer ports, which the member list does not say.
     for name in ["n2", "n3"] {
         cluster.kill(name);
-        let listen = format!("--listen-peer-urls=https://127.0.0.1:{}", cluster.place(name).2);
+        let listen =
+            format!("--listen-peer-urls=https://127.0.0.1:{}", cluster.member(name).peer_port());
         cluster.restart(name, &[&listen, "--peer-auto-tls"]);
         cluster.process(name).expect("serving clients on");
     }
-    let path = cluster.home.path().join("notify");
+    let path = cluster.home().join("notify");
     let manager = UnixDatagram::bind(&path).expect("free address");
     let mut serve = cluster.command("n1", "new", &all, &[]);
     let _member = crate::common::Process::spawn(serve.env("NOTIFY_SOCKET", &path));

@@ -235,7 +235,7 @@ fn directories_of_etcdutl_start_and_one_member_can_force_a_new_cluster() {
     for arguments in [&["put", "key", "v"][..], &["user", "add", "root", "--no-password"]] {
         source.etcdctl("n1", arguments);
     }
-    let file = source.cluster.home.path().join("snapshot.db");
+    let file = source.cluster.home().join("snapshot.db");
     let mut save = command("etcdctl");
     save.args(["--endpoints", &source.cluster.endpoint("n1"), "snapshot", "save"]).arg(&file);
     succeeded(&save.output().unwrap());
@@ -266,7 +266,7 @@ fn directories_of_etcdutl_start_and_one_member_can_force_a_new_cluster() {
     // etcd's old log is not in the way of a return.
     migration.cluster.stop("n1");
     succeeded(&driftless(["hand-back", migration.cluster.data_dir("n1").to_str().unwrap()]));
-    migration.cluster.running.clear();
+    migration.cluster.members.kill_all();
     migration.start("driftless", "n3", &["--force-new-cluster"]);
     assert_eq!(migration.members("n3").1.len(), 1);
     let client = Client { endpoints: migration.cluster.endpoint("n3") };

@@ -97,7 +97,7 @@ fn the_preflight_names_only_the_authorities_whose_certificates_are_refused() {
     let mut migration = Migration::new(1, false);
     migration.use_tls();
     migration.bootstrap();
-    let trusted = migration.cluster.home.path().join("ca");
+    let trusted = migration.cluster.home().join("ca");
     let mut authorities = std::fs::read(&trusted).unwrap();
     for options in [
         "-subj /CN=short -newkey rsa:1024",

@@ -22,7 +22,7 @@ fn stopped_etcd(has_wal_dir: bool) -> Migration {
     let mut migration = Migration::of_etcd(3, has_wal_dir);
     migration.cluster.kill("n1");
     migration.etcdctl("n2", &["put", "acknowledged", "v"]);
-    migration.cluster.running.clear();
+    migration.cluster.members.kill_all();
     migration
 }
 
@@ -30,7 +30,7 @@ fn stopped_etcd(has_wal_dir: bool) -> Migration {
 #[track_caller]
 fn expect_cluster(migration: &mut Migration, program: &str, names: &[&str]) {
     for name in names {
-        if migration.cluster.running.iter().all(|running| running.0 != *name) {
+        if migration.cluster.running().iter().all(|running| running != name) {
             migration.start(program, name, &[]);
         }
     }
@@ -55,7 +55,7 @@ fn with_failed_transfer(has_wal_dir: bool) -> Migration {
     fs::remove_dir(&snapshots).and_then(|()| fs::write(&snapshots, "")).unwrap();
     migration.migrate("n2", &[]);
     migration.cluster.process("n2").expect("is the leader");
-    migration.cluster.running.clear();
+    migration.cluster.members.kill_all();
     fs::remove_file(snapshots).unwrap();
     migration
 }
@@ -73,7 +73,7 @@ fn the_donor_is_handed_back_first_and_etcd_serves_with_it_or_without_it() {
         }
         expect_cluster(&mut migration, "etcd", &first);
         expect_cluster(&mut migration, "etcd", &NAMES);
-        migration.cluster.running.clear();
+        migration.cluster.members.kill_all();
         expect_cluster(&mut migration, "driftless", &NAMES);
     }
 }
@@ -100,7 +100,7 @@ fn a_member_that_was_handed_back_rejoins_and_an_empty_one_is_refused() {
     }
     let mut migration = stopped_etcd(true);
     expect_cluster(&mut migration, "driftless", &["n1", "n2"]);
-    let empty = migration.cluster.home.path().join("empty");
+    let empty = migration.cluster.home().join("empty");
     let mut serve = command("timeout");
     serve.args(["120", DRIFTLESS, "serve"]).args(migration.options("n3"));
     serve.arg("--data-dir").arg(&empty).arg("--wal-dir").arg(empty.join("log"));
@@ -129,7 +129,7 @@ fn a_restored_member_neither_joins_nor_elects_a_member_from_before_the_restore()
         return;
     }
     let mut migration = Migration::of_etcd(3, false);
-    let snapshot = migration.cluster.home.path().join("before.db");
+    let snapshot = migration.cluster.home().join("before.db");
     let mut save = command("etcdctl");
     succeeded(
         &save
@@ -146,7 +146,7 @@ fn a_restored_member_neither_joins_nor_elects_a_member_from_before_the_restore()
         migration.migrate(name, &[]);
     }
     migration.etcdctl("n1", &["put", "undone/last", "v"]);
-    migration.cluster.running.clear();
+    migration.cluster.members.kill_all();
     for name in ["n2", "n3"] {
         let (directory, mut restore) = (migration.cluster.data_dir(name), command("etcdutl"));
         fs::remove_dir_all(&directory).unwrap();
@@ -239,13 +239,15 @@ fn an_http_proxy_between_the_members_is_named_and_etcd_is_not_locked_out() {
 /// The directories that release 0.1.3 has left in this situation (checks/released/README.md).
 fn left_by_the_release(situation: &str) -> Migration {
     let mut migration = Migration::new(3, false);
-    for (place, peer_port) in migration.cluster.places.iter_mut().zip(25791..=25793) {
-        (place.1, place.2) = (peer_port + 3, peer_port);
+    for id in 1..=3 {
+        let member = migration.cluster.members.member_mut(id);
+        member.peer_address = format!("127.0.0.1:{}", 25790 + id);
+        member.client_address = format!("127.0.0.1:{}", 25793 + id);
     }
     let released = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../checks/released/migration");
     let archive = fs::File::open(released.join(format!("fe0b28bd-{situation}.tar.gz"))).unwrap();
     tar::Archive::new(flate2::read::GzDecoder::new(archive))
-        .unpack(&migration.cluster.home)
+        .unpack(migration.cluster.home())
         .unwrap();
     migration
 }

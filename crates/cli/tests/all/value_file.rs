@@ -1,9 +1,7 @@
 //! The file with the values of a server, with real processes.
 
 use crate::common::cluster::Cluster;
-use crate::common::{
-    Client, Process, driftless, eventually, failed, last_release, run_by, succeeded,
-};
+use crate::common::{Client, driftless, eventually, failed, last_release, run_by, succeeded};
 use std::fs;
 use std::os::unix::fs::{FileExt, MetadataExt};
 
@@ -17,7 +15,7 @@ fn value(key: usize) -> String {
 }
 
 fn start(cluster: &mut Cluster, name: &str) {
-    cluster.start(name, "new", &cluster.initial_cluster(cluster.places.len()), &OPTIONS);
+    cluster.start(name, "new", &cluster.initial_cluster(cluster.members.members().len()), &OPTIONS);
 }
 
 fn started(names: &[&str]) -> Cluster {
@@ -88,7 +86,7 @@ fn a_damaged_value_is_never_returned_and_is_repaired_after_a_restart() {
     assert_eq!(cluster.process("n2").ended().code(), Some(1));
     let mark = cluster.files("n2").join("values.suspect").metadata().expect("it was created");
     assert_eq!(mark.mode() & 0o777, 0o600);
-    cluster.running.retain(|(name, _)| name != "n2");
+    cluster.kill("n2");
 
     start(&mut cluster, "n2");
     cluster.process("n2").expect("a page is damaged");
@@ -183,9 +181,10 @@ fn restart_until_all_serve(cluster: &mut Cluster) {
     let all: String = (0..KEYS).map(|key| value(key) + "\n").collect();
     for name in ["n1", "n2", "n3"] {
         eventually(&format!("{name} serves"), || {
-            let ended = cluster.running.extract_if(.., |(_, process)| process.status().is_some());
-            for (name, _) in ended.collect::<Vec<_>>() {
-                start(cluster, &name);
+            for name in cluster.running() {
+                if cluster.process(&name).status().is_some() {
+                    start(cluster, &name);
+                }
             }
 
             let get = ["get", "key", "--prefix", "--value-only", "--timeout=1"];
@@ -220,7 +219,7 @@ fn the_last_release_starts_after_a_crash_until_all_members_are_upgraded() {
     let mut cluster = Cluster::of(3);
     let start_release = |cluster: &mut Cluster, name: &str| {
         let serve = cluster.command(name, "new", &cluster.initial_cluster(3), &OPTIONS);
-        cluster.running.push((name.to_owned(), Process::spawn(run_by(&release, &[], &serve))));
+        cluster.launch(name, run_by(&release, &[], &serve));
     };
     start(&mut cluster, "n1");
     start_release(&mut cluster, "n2");

@@ -28,7 +28,7 @@ fn follow_guide(cluster: &Cluster, headings: &[&str]) -> String {
         script.extend(section.split("```").filter_map(|block| block.strip_prefix("sh\n")));
     }
     let mut bash = command("bash");
-    bash.args(["-c", &script]).current_dir(cluster.home.path());
+    bash.args(["-c", &script]).current_dir(cluster.home());
     bash.env("program", DRIFTLESS).env("peers", cluster.initial_cluster(3));
     succeeded(&bash.output().unwrap())
 }
@@ -38,7 +38,7 @@ fn take_copy(cluster: &Cluster, name: &str) {
 }
 
 fn put_copies_back(cluster: &mut Cluster) {
-    cluster.running.clear();
+    cluster.members.kill_all();
     for directory in NAMES.map(|name| cluster.data_dir(name)) {
         fs::remove_dir_all(&directory).unwrap();
         copy(&directory.with_extension("copy"), &directory);
@@ -126,7 +126,7 @@ fn the_member_with_the_newest_copy_stops_and_keeps_its_entries() {
     // The older copies must pass the newest one's term, also if a slow machine has caused elections between the copies.
     let term = |line: &str| line.split(' ').nth(5).unwrap().parse::<u64>().unwrap();
     for _ in term(&last_entry(&cluster, "n1"))..=term(&before) {
-        cluster.running.clear();
+        cluster.members.kill_all();
         start(&mut cluster, &["n1", "n3"]);
     }
     cluster.start("n2", "new", &cluster.initial_cluster(3), &[]);
@@ -135,7 +135,7 @@ fn the_member_with_the_newest_copy_stops_and_keeps_its_entries() {
     assert_eq!(cluster.process("n2").ended().code(), Some(2));
     assert_eq!(last_entry(&cluster, "n2"), before);
 
-    cluster.running.clear();
+    cluster.members.kill_all();
     let recovered = driftless(["recover", cluster.data_dir("n2").to_str().unwrap(), "--json"]);
     let recovered: serde_json::Value = serde_json::from_str(&succeeded(&recovered)).unwrap();
     let last = &recovered["last"];

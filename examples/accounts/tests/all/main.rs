@@ -5,8 +5,7 @@ mod operations;
 
 use accounts::{Accounts, Deposit, SHARDS, shard_of};
 use driftless::HostClient;
-use driftless_harness::{Process, TIMEOUT, eventually, report_skipped, reserve_address};
-use std::process::Command;
+use driftless_harness::{Process, TIMEOUT, eventually, report_skipped};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
@@ -18,30 +17,21 @@ const PAUSE: Duration = Duration::from_millis(50);
 
 struct Cluster {
     shards: u64,
-    directory: tempfile::TempDir,
-    peers: [String; 6],
-    clients: [String; 6],
+    hosts: driftless_harness::Cluster,
 }
 
 impl Cluster {
     fn new(shards: u64) -> Self {
-        let addresses = || [(); 6].map(|()| reserve_address());
-        Self {
-            shards,
-            directory: tempfile::tempdir().unwrap(),
-            peers: addresses(),
-            clients: addresses(),
-        }
+        Self { shards, hosts: driftless_harness::Cluster::of(6) }
+    }
+
+    fn client(&self, index: usize) -> &str {
+        &self.hosts.members()[index].client_address
     }
 
     fn run(&self, arguments: [&str; 4]) -> Process {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_accounts"));
-        Process::spawn(
-            command
-                .args(arguments)
-                .env("SHARDS", self.shards.to_string())
-                .current_dir(self.directory.path()),
-        )
+        let mut command = self.hosts.command(env!("CARGO_BIN_EXE_accounts"), &arguments);
+        Process::spawn(command.env("SHARDS", self.shards.to_string()))
     }
 
     /// The number of members on each host, as `status` shows them.
@@ -52,12 +42,13 @@ impl Cluster {
     }
 
     fn start(&self, index: usize) -> Process {
-        let first = self.peers[..3].join(",");
+        let peers: Vec<&str> = self.hosts.members().iter().map(|it| &*it.peer_address).collect();
+        let first = peers[..3].join(",");
         let (verb, peers) = match index {
             0..3 => ("serve", first),
-            _ => ("join", format!("{},{first}", self.peers[index])),
+            _ => ("join", format!("{},{first}", peers[index])),
         };
-        self.run([verb, &self.clients[index], &peers, &(index + 1).to_string()])
+        self.run([verb, self.client(index), &peers, &(index + 1).to_string()])
     }
 }
 
@@ -109,7 +100,7 @@ fn no_deposit_is_lost_or_repeated_while_the_cluster_grows_loses_a_zone_and_shrin
     cluster.app(0, &["status", "--check"]);
     let (sender, waits) = mpsc::channel();
     let stop = Arc::new(AtomicBool::new(false));
-    let address = cluster.clients[0].clone();
+    let address = cluster.client(0).to_owned();
     let stopped = stop.clone();
     let callers = std::thread::spawn(move || load(&address, shards, &sender, &stopped));
     let mut began = Instant::now();
@@ -170,7 +161,7 @@ fn a_deposit_survives_the_loss_of_a_host() {
     let cluster = Cluster::new(4);
     let mut hosts: Vec<Process> = (0..3).map(|index| cluster.start(index)).collect();
     hosts[2].expect("has started");
-    let deposit = || cluster.run(["deposit", &cluster.clients[2], "7", "5"]).expect("");
+    let deposit = || cluster.run(["deposit", cluster.client(2), "7", "5"]).expect("");
     assert_eq!(deposit(), "5");
     hosts[0].kill();
     assert_eq!(deposit(), "10");

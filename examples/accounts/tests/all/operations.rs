@@ -17,7 +17,7 @@ pub(super) fn program() -> PathBuf {
 
 impl Cluster {
     fn data(&self, index: usize) -> PathBuf {
-        self.directory.path().join(format!("accounts-{}", index + 1))
+        self.hosts.home().join(format!("accounts-{}", index + 1))
     }
 
     pub(super) fn command(&self, index: usize, words: &[&str]) -> Command {
@@ -81,7 +81,7 @@ impl Cluster {
 
     #[tokio::main(flavor = "current_thread")]
     async fn deposit_in_all(&self, amount: u64) -> Vec<u64> {
-        let hosts = HostClient::connect("accounts", self.clients.join(",")).await.unwrap();
+        let hosts = HostClient::connect("accounts", self.hosts.clients()).await.unwrap();
         let mut balances = Vec::new();
         for account in 0..SHARDS {
             let shard = hosts.group::<Accounts>(shard_of(account, SHARDS)).with_timeout(TIMEOUT);
@@ -101,7 +101,7 @@ fn the_procedures_of_the_manual_keep_every_deposit_that_they_promise() {
     let mut hosts: Vec<Process> = (0..3).map(|index| cluster.start(index)).collect();
     hosts[2].expect("has started");
     let stop = Arc::new(AtomicBool::new(false));
-    let (address, stopped) = (cluster.clients.join(","), stop.clone());
+    let (address, stopped) = (cluster.hosts.clients(), stop.clone());
     let callers = thread::spawn(move || load(&address, SHARDS, &mpsc::channel().0, &stopped));
 
     cluster.interrupt(&mut hosts, 0, &["hand-over"]);
@@ -130,7 +130,7 @@ fn the_procedures_of_the_manual_keep_every_deposit_that_they_promise() {
     cluster.interrupt(&mut hosts, 0, &["rebalance"]);
     cluster.rebalance(0);
     let before_backup = cluster.deposit_in_all(0);
-    let backup = cluster.directory.path().join("backup").display().to_string();
+    let backup = cluster.hosts.home().join("backup").display().to_string();
     cluster.interrupt(&mut hosts, 0, &["export", &backup]);
     cluster.app(0, &["export", &backup]);
 
@@ -155,7 +155,7 @@ fn the_procedures_of_the_manual_keep_every_deposit_that_they_promise() {
     assert!(before_backup.iter().zip(&acknowledged).all(|(before, after)| before < after));
     hosts.clear();
 
-    let recovered = cluster.directory.path().join("recovered").display().to_string();
+    let recovered = cluster.hosts.home().join("recovered").display().to_string();
     let interrupted =
         Process::spawn(elsewhere.command(0, &["recover-hosts", &format!("{recovered}-first")]));
     thread::sleep(Duration::from_millis(20));

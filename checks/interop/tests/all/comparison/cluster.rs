@@ -257,7 +257,7 @@ async fn a_failed_member_blocks_changes_like_in_etcd() {
         assert!(our.is_ok(), "{step:?}: {our:?}");
     }
     for cluster in &mut pair.clusters {
-        cluster.members[2].kill();
+        cluster.kill(3);
     }
     // Wait until there is a leader again.
     for member in [&pair.driftless, &pair.etcd] {

@@ -19,6 +19,8 @@ mod range_stream;
 mod roles;
 mod watches;
 
+use crate::support::etcd_cluster;
+use crate::support::driftless_cluster;
 use crate::support::{Cluster, etcd, report_skipped};
 use calls::{Answer, Call, Member};
 use differences::{Version, accept, parse_version};
@@ -52,10 +54,10 @@ impl Pair {
     /// The first members of two clusters with this many members.
     async fn start_of(members: usize) -> Option<Self> {
         let (program, version) = etcd()?;
-        let clusters = [Cluster::driftless(members), Cluster::etcd(&program, members)];
+        let clusters = [driftless_cluster(members), etcd_cluster(&program, members)];
         println!("comparing with etcd {version}");
         let connect =
-            async |cluster: &Cluster| Member::connect(&cluster.members[0].client_url).await;
+            async |cluster: &Cluster| Member::connect(&cluster.member(1).client_url()).await;
         Some(Self {
             driftless: connect(&clusters[0]).await,
             etcd: connect(&clusters[1]).await,

@@ -45,19 +45,21 @@ fn shell(line: &str) -> Result<()> {
     status.success().then_some(()).ok_or_else(|| format!("`{line}` has failed").into())
 }
 
-pub(crate) struct Cluster<'a> {
-    pub(crate) hosts: Vec<Process>,
-    network: &'a Network,
-    kind: &'a str,
-    directory: tempfile::TempDir,
+pub(crate) struct Cluster {
+    pub(crate) hosts: driftless_harness::Cluster,
 }
 
-impl<'a> Cluster<'a> {
+impl Cluster {
     /// Returns when each of `groups` has applied a command through each host.
-    pub(crate) fn start(network: &'a Network, kind: &'a str, groups: u64) -> Result<Self> {
-        let directory = tempfile::tempdir_in(beside_program("")?)?;
-        let mut cluster = Self { hosts: Vec::new(), network, kind, directory };
-        cluster.hosts = (1..=3).map(|id| cluster.spawn(id)).collect::<Result<_>>()?;
+    pub(crate) fn start(network: &Network, kind: &str, groups: u64) -> Result<Self> {
+        let mut hosts = driftless_harness::Cluster::on_disk_of(3, &beside_program("")?);
+        for id in 1..=3 {
+            let mut command = Self::command(network, kind, id)?;
+            command.arg(hosts.data_dir(id));
+            hosts.start_interactive(id, command);
+        }
+
+        let mut cluster = Self { hosts };
         // In steps, because each answer has a time limit.
         for count in (0..groups).step_by(100) {
             cluster.ask_all(&format!("create {}", groups.min(count + 100)));
@@ -66,23 +68,27 @@ impl<'a> Cluster<'a> {
         Ok(cluster)
     }
 
-    pub(crate) fn spawn(&self, id: u64) -> Result<Process> {
-        let namespace = if id == 3 { self.network.0.pid() } else { std::process::id() as i32 };
+    fn command(network: &Network, kind: &str, id: usize) -> Result<Command> {
+        let namespace = if id == 3 { network.0.pid() } else { std::process::id() as i32 };
         let mut command = Command::new("nsenter");
         command.args(["--net", "--target", &namespace.to_string()]);
-        match (self.kind, self.kind.split_once('@')) {
-            ("pebble" | "tan", _) => command.arg(beside_program("dragonboat")?).arg(self.kind),
+        match (kind, kind.split_once('@')) {
+            ("pebble" | "tan", _) => command.arg(beside_program("dragonboat")?).arg(kind),
             (_, Some((kind, program))) => command.args([program, "host", kind]),
             (kind, None) => command.arg(std::env::current_exe()?).args(["host", kind]),
         };
         command.args([&id.to_string(), PEERS]);
-        Ok(Process::spawn_interactive(command.arg(self.directory.path().join(id.to_string()))))
+        Ok(command)
+    }
+
+    pub(crate) fn processes(&self) -> impl Iterator<Item = &Process> {
+        self.hosts.running().map(|(_, host)| host)
     }
 
     /// Sends a line to all hosts at once, and returns their answers.
     pub(crate) fn ask_all(&mut self, line: &str) -> Vec<u64> {
         std::thread::scope(|scope| {
-            let asking = self.hosts.iter_mut().map(|host| scope.spawn(|| host.ask(line)));
+            let asking = self.hosts.running_mut().map(|(_, host)| scope.spawn(|| host.ask(line)));
             let answers =
                 asking.collect::<Vec<_>>().into_iter().map(|it| it.join().expect("it answers"));
             answers.map(|answer| answer.parse().expect("a number")).collect()
@@ -98,9 +104,7 @@ impl<'a> Cluster<'a> {
     /// The share of a core that each host uses during this time.
     pub(crate) fn cpu_shares(&self, milliseconds: u64) -> Vec<f64> {
         let used = || {
-            self.hosts
-                .chunks(1)
-                .map(|host| ThreadTimes::of(host).total().as_nanos() as u64)
+            self.processes().map(|host| ThreadTimes::of([host]).total().as_nanos() as u64)
                 .collect::<Vec<_>>()
         };
         let before = used();
@@ -117,7 +121,7 @@ impl<'a> Cluster<'a> {
             let line = status.lines().find(|line| line.starts_with("VmRSS:"))?;
             line.split_whitespace().nth(1)?.parse::<u64>().ok()
         };
-        self.hosts.iter().map(|host| resident(host).expect("it runs") * 1024).max().unwrap_or(0)
+        self.processes().map(|host| resident(host).expect("it runs") * 1024).max().unwrap_or(0)
     }
 }
 

@@ -90,10 +90,10 @@ fn throughput(kinds: &str, rounds: usize) -> Result<()> {
             cluster.ask_all(&format!("load {groups} 1024 {LOAD_MILLISECONDS}"));
             for callers in if groups == 1 { &[1, 1024][..] } else { &[1024] } {
                 cluster.ask_all("latency");
-                let before = ThreadTimes::of(&cluster.hosts);
+                let before = ThreadTimes::of(cluster.processes());
                 let counts =
                     cluster.ask_all(&format!("load {groups} {callers} {LOAD_MILLISECONDS}"));
-                let busiest = ThreadTimes::of(&cluster.hosts).busiest_since(&before);
+                let busiest = ThreadTimes::of(cluster.processes()).busiest_since(&before);
                 let commands = counts.iter().sum::<u64>() as f64;
                 let latency_us = cluster.ask_all("latency").into_iter().max().unwrap_or(0);
                 for (what, value) in [
@@ -124,13 +124,13 @@ fn failures(groups: u64, rounds: usize) -> Result<()> {
         table.add("idle: percent of a core", 0, 100.0 * share);
         table.add("idle: kB for each group", 0, (cluster.resident_bytes() / groups) as f64 / 1e3);
         let began = Instant::now();
-        cluster.hosts[0].ask(&touch);
+        cluster.hosts.process(1).ask(&touch);
         table.add("seconds for the commands without a fault", 0, began.elapsed().as_secs_f64());
         for fault in ["killed", "suspended", "cut off"] {
             cluster.wait_until_idle();
-            let (pid, began) = (cluster.hosts[2].pid(), Instant::now());
+            let (pid, began) = (cluster.hosts.process(3).pid(), Instant::now());
             match fault {
-                "killed" => cluster.hosts[2].kill(),
+                "killed" => cluster.hosts.process(3).kill(),
                 "suspended" => signal(pid, Signal::STOP),
                 _ => network.set_cut(true)?,
             }
@@ -143,18 +143,18 @@ fn failures(groups: u64, rounds: usize) -> Result<()> {
             };
             wait_for_leaders(&mut cluster, groups, |led| led == groups);
             add("every group has a leader");
-            cluster.hosts[0].ask(&touch);
+            cluster.hosts.process(1).ask(&touch);
             add("every group has applied a command");
 
             cluster.wait_until_idle();
             let began = Instant::now();
             match fault {
                 "killed" => {
-                    cluster.hosts[2] = cluster.spawn(3)?;
+                    cluster.hosts.restart(3);
                     for (line, which) in
                         [(&format!("last {groups}"), "the last"), (&touch, "every")]
                     {
-                        cluster.hosts[2].ask(line);
+                        cluster.hosts.process(3).ask(line);
                         let row = format!(
                             "killed: seconds from its restart until it has served {which} group"
                         );
@@ -183,6 +183,6 @@ fn wait_for_leaders(cluster: &mut Cluster<'_>, groups: u64, holds: impl Fn(u64) 
     eventually("the leaders are elected", || {
         std::thread::sleep(std::time::Duration::from_millis(100));
         let leads = |host: &mut Process| host.ask(&format!("leads {groups}")).parse::<u64>().ok();
-        holds(cluster.hosts[..2].iter_mut().map(leads).sum::<Option<u64>>()?).then_some(())
+        holds((1..=2).map(|id| leads(cluster.hosts.process(id))).sum::<Option<u64>>()?).then_some(())
     });
 }

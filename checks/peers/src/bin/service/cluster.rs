@@ -5,13 +5,12 @@ use crate::{
     Contender, Implementation, Result, Settings, on_bytes, on_frozen, on_openraft, on_typed,
 };
 use driftless::{Running, machine::StateMachine};
-use driftless_harness::{Process, reserve_address};
+use driftless_harness::Process;
 use driftless_peers::ThreadTimes;
 use openraft::async_runtime::WatchReceiver;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
-use tempfile::TempDir;
 use tokio::runtime;
 
 /// The status of a member. 0 stands for none.
@@ -24,29 +23,19 @@ pub struct Status {
     pub applied: u64,
 }
 
-pub struct Cluster {
-    members: Vec<Process>,
-    commands: Vec<Command>,
-    client_addresses: Vec<String>,
-    directory: TempDir,
-}
+pub struct Cluster(driftless_harness::Cluster);
 
 impl Cluster {
-    pub fn start(contender: &Contender, parent: &Path, snapshot_every: u64) -> Result<Self> {
-        let addresses = || (0..3).map(|_| reserve_address()).collect::<Vec<_>>();
-        let (peers, client_addresses) = (addresses(), addresses());
-        let directory = TempDir::with_prefix_in("service-", parent)?;
-        let mut cluster =
-            Self { members: Vec::new(), commands: Vec::new(), client_addresses, directory };
-        for (id, client_address) in (1..).zip(&cluster.client_addresses) {
-            let settings = [id.to_string(), snapshot_every.to_string(), peers.join(",")];
+    pub fn start(contender: &Contender, parent: &Path, snapshot_every: u64) -> Self {
+        let mut cluster = driftless_harness::Cluster::on_disk_of(3, parent);
+        for id in 1..=3 {
+            let settings = [id.to_string(), snapshot_every.to_string(), cluster.peers()];
             let mut command = Command::new(&contender.program);
-            command.args(["member", contender.service.name()]).args(settings).arg(client_address);
-            command.arg(cluster.directory.path().join(format!("member-{id}")));
-            cluster.members.push(Process::spawn_interactive(&mut command));
-            cluster.commands.push(command);
+            command.args(["member", contender.service.name()]).args(settings);
+            command.arg(&cluster.member(id).client_address).arg(cluster.data_dir(id));
+            cluster.start_interactive(id, command);
         }
-        Ok(cluster)
+        Self(cluster)
     }
 
     /// Waits for a leader, and returns the addresses for clients. The leader's is the first.
@@ -56,7 +45,7 @@ impl Cluster {
             let statuses = self.statuses()?;
             let leader = statuses[0].leader;
             if leader != 0 && statuses.iter().all(|status| status.leader == leader) {
-                let mut addresses = self.client_addresses.clone();
+                let mut addresses: Vec<String> = self.0.clients().split(',').map(String::from).collect();
                 addresses.rotate_left(leader as usize - 1);
                 return Ok(addresses);
             }
@@ -67,17 +56,16 @@ impl Cluster {
 
     /// Kills and starts a member. Returns the time that it needs to open its log.
     pub fn restart(&mut self, member: usize) -> Result<Duration> {
-        self.members[member].kill();
+        self.0.kill(member + 1);
         let begun = Instant::now();
-        self.members[member] = Process::spawn_interactive(&mut self.commands[member]);
-        ask(&mut self.members[member])?;
+        ask(self.0.restart(member + 1))?;
         Ok(begun.elapsed())
     }
 
     /// Returns the time until a member has applied the entry `index`.
     pub fn wait_until_applied(&mut self, member: usize, index: u64) -> Result<Duration> {
         let begun = Instant::now();
-        while ask(&mut self.members[member])?.applied < index {
+        while ask(self.0.process(member + 1))?.applied < index {
             if begun.elapsed() > Duration::from_secs(30) {
                 return Err("a restarted member has not caught up in 30 s".into());
             }
@@ -87,7 +75,7 @@ impl Cluster {
     }
 
     pub fn statuses(&mut self) -> Result<Vec<Status>> {
-        self.members.iter_mut().map(ask).collect()
+        (1..=3).map(|id| ask(self.0.process(id))).collect()
     }
 
     /// The largest value of any member, in MiB: `VmHWM:` is the peak memory, and `VmRSS:` the current.
@@ -97,11 +85,11 @@ impl Cluster {
             let (_, rest) = status.split_once(field).ok_or("a member has exited")?;
             Ok(rest.split_whitespace().next().unwrap_or_default().parse::<u64>()? >> 10)
         };
-        self.members.iter().try_fold(0, |most, member| Ok(most.max(peak(member)?)))
+        self.0.running().try_fold(0, |most, (_, member)| Ok(most.max(peak(member)?)))
     }
 
     pub fn thread_times(&self) -> ThreadTimes {
-        ThreadTimes::of(&self.members)
+        ThreadTimes::of(self.0.running().map(|(_, member)| member))
     }
 
     pub fn term(&mut self) -> Result<u64> {

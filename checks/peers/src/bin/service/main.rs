@@ -283,7 +283,7 @@ impl Comparison {
     ) -> Result<u64> {
         let every = if takes_snapshots { self.objects as u64 / 10 } else { NO_SNAPSHOTS };
         let service = contender.service;
-        let mut cluster = Cluster::start(contender, &self.directory, every)?;
+        let mut cluster = Cluster::start(contender, &self.directory, every);
         let load = Load::connect(service, cluster.wait_for_leader()?, objects)?;
         let term = cluster.term()?;
         load.fill()?;

@@ -9,7 +9,7 @@
 mod member;
 mod with_driftless;
 
-use driftless_harness::{Cluster, Process};
+use driftless_harness::Cluster;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
@@ -108,13 +108,12 @@ fn large(members: &mut Members, megabytes: u64) -> Figures {
 
 struct Members {
     system: &'static str,
-    processes: BTreeMap<usize, Process>,
     cluster: Cluster,
 }
 
 impl Members {
     fn start(system: &'static str) -> Self {
-        let mut members = Self { system, processes: BTreeMap::new(), cluster: Cluster::of(3) };
+        let mut members = Self { system, cluster: Cluster::of(3) };
         (1..=3).for_each(|id| members.start_member(id, false));
         members.ask_leader("create");
         members.ask_leader("insert 8 1");
@@ -130,12 +129,12 @@ impl Members {
             program.set_file_name("hiqlite-member");
         }
         let command = self.cluster.command(program, &arguments);
-        self.processes.insert(id, Process::spawn_interactive(command));
+        self.cluster.start_interactive(id, command);
     }
 
     /// A member answers within a second, because the harness does not wait long for a line.
     fn ask(&mut self, id: usize, request: &str) -> [f64; 3] {
-        let process = self.processes.get_mut(&id).expect("a member");
+        let process = self.cluster.process(id);
         let mut line = process.ask(request);
         while !line.starts_with("done") {
             line = process.ask("wait");
@@ -145,7 +144,7 @@ impl Members {
     }
 
     fn leader(&mut self) -> usize {
-        let running: Vec<usize> = self.processes.keys().copied().collect();
+        let running: Vec<usize> = self.cluster.running().map(|(id, _)| id).collect();
         let leader = running.into_iter().cycle().find(|id| self.ask(*id, "leads")[0] > 0.0);
         leader.expect("a member runs")
     }
@@ -159,7 +158,7 @@ impl Members {
     fn restart_follower(&mut self, loses_disk: bool) -> f64 {
         // hiqlite's first member would begin a new cluster.
         let id = if self.leader() == 3 { 2 } else { 3 };
-        self.processes.remove(&id);
+        self.cluster.kill(id);
         if loses_disk {
             std::fs::remove_dir_all(self.cluster.data_dir(id)).expect("the member has a directory");
         }

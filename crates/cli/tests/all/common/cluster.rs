@@ -1,38 +1,24 @@
 //! A cluster whose members are started one by one.
 
 use super::network::Network;
-use super::{
-    Client, DRIFTLESS, PORT_STEPS, Process, command, eventually, failed, first_ports, signal,
-};
+use super::{Client, DRIFTLESS, Process, command, eventually, failed, signal};
 use driftless_harness::{READY, ServerMember, initial_cluster, reserve_port};
 use rustix::process::Signal;
 use serde_json::Value;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Output;
-use tempfile::TempDir;
 
 const SHORT_TIMEOUTS: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
 
-/// Members that are started one by one, each with its own ports.
+/// The members of `driftless serve` in the cluster of the harness, by their names.
 pub(crate) struct Cluster {
-    pub(crate) home: TempDir,
-    /// Name, client port and peer port, in the order in which they were added.
-    pub(crate) places: Vec<(String, u16, u16)>,
-    pub(crate) running: Vec<(String, Process)>,
+    pub(crate) members: driftless_harness::Cluster,
 }
 
 impl Cluster {
     /// Allocates members `n1`, `n2`, ... without starting them.
     pub(crate) fn of(members: usize) -> Self {
-        let home = tempfile::tempdir().expect("temporary directory");
-        let mut places = Vec::new();
-        while places.len() < members {
-            let (client, peer) = first_ports();
-            for step in PORT_STEPS.into_iter().take(members - places.len()) {
-                places.push((format!("n{}", places.len() + 1), client + step, peer + step));
-            }
-        }
-        Self { home, places, running: Vec::new() }
+        Self { members: driftless_harness::Cluster::of(members) }
     }
 
     /// One running member.
@@ -73,7 +59,7 @@ impl Cluster {
             id.and_then(|id| u64::from_str_radix(id, 16).ok()).expect("member ID in the log")
         });
         for ((name, id), port) in names.iter().zip(ids).zip(listen) {
-            network.lead_to(id, cluster.place(name).2, port);
+            network.lead_to(id, cluster.member(name).peer_port(), port);
         }
         for name in names {
             cluster.expect_ready(name);
@@ -81,8 +67,27 @@ impl Cluster {
         (cluster, network, ids)
     }
 
-    pub(crate) fn place(&self, name: &str) -> &(String, u16, u16) {
-        self.places.iter().find(|place| place.0 == name).expect("known member")
+    pub(crate) fn member(&self, name: &str) -> &ServerMember {
+        self.members.member(self.members.id_of(name))
+    }
+
+    pub(crate) fn set_peer_port(&mut self, name: &str, port: u16) {
+        self.members.member_mut(self.members.id_of(name)).peer_address =
+            format!("127.0.0.1:{port}");
+    }
+
+    pub(crate) fn home(&self) -> &Path {
+        self.members.home()
+    }
+
+    /// The names of the running members, in the order of their starts.
+    pub(crate) fn running(&self) -> Vec<String> {
+        self.members.running().map(|(id, _)| self.members.member(id).name.clone()).collect()
+    }
+
+    /// Starts any program as a member.
+    pub(crate) fn launch(&mut self, name: &str, command: std::process::Command) {
+        self.members.start(self.members.id_of(name), command);
     }
 
     pub(crate) fn peer_url(&self, name: &str) -> String {
@@ -90,11 +95,11 @@ impl Cluster {
     }
 
     pub(crate) fn endpoint(&self, name: &str) -> String {
-        format!("127.0.0.1:{}", self.place(name).1)
+        self.member(name).client_address.clone()
     }
 
     pub(crate) fn data_dir(&self, name: &str) -> PathBuf {
-        self.home.path().join(name)
+        self.home().join(name)
     }
 
     /// The folder with a member's log and snapshots.
@@ -104,13 +109,7 @@ impl Cluster {
 
     /// `--initial-cluster` of the first members.
     pub(crate) fn initial_cluster(&self, members: usize) -> String {
-        let members: Vec<_> = self.places[..members].iter().map(|it| self.member(&it.0)).collect();
-        initial_cluster(&members)
-    }
-
-    fn member(&self, name: &str) -> ServerMember {
-        let peer_address = format!("127.0.0.1:{}", self.place(name).2);
-        ServerMember { name: name.to_owned(), client_address: self.endpoint(name), peer_address }
+        initial_cluster(&self.members.members()[..members])
     }
 
     pub(crate) fn command(
@@ -129,7 +128,7 @@ impl Cluster {
 
     pub(crate) fn start(&mut self, name: &str, state: &str, all: &str, more: &[&str]) {
         let serve = self.command(name, state, all, more);
-        self.running.push((name.to_owned(), Process::spawn(serve)));
+        self.launch(name, serve);
     }
 
     /// Restarts a member that has data, with no `--initial-*` options except `initial`.
@@ -137,7 +136,7 @@ impl Cluster {
         let mut serve = command(DRIFTLESS);
         serve.arg("serve").args(self.member(name).restart_options(&self.data_dir(name)));
         serve.args(SHORT_TIMEOUTS).args(initial);
-        self.running.push((name.to_owned(), Process::spawn(serve)));
+        self.launch(name, serve);
     }
 
     /// The list of members as this one shows it.
@@ -148,8 +147,7 @@ impl Cluster {
     }
 
     pub(crate) fn process(&mut self, name: &str) -> &mut Process {
-        let running = self.running.iter_mut().find(|running| running.0 == name);
-        &mut running.expect("member is running").1
+        self.members.process(self.members.id_of(name))
     }
 
     #[track_caller]
@@ -168,12 +166,11 @@ impl Cluster {
     pub(crate) fn stop(&mut self, name: &str) {
         signal(self.process(name).pid(), Signal::TERM);
         assert!(self.process(name).ended().success());
-        self.running.retain(|running| running.0 != name);
+        self.kill(name);
     }
 
     pub(crate) fn kill(&mut self, name: &str) {
-        self.process(name).kill();
-        self.running.retain(|running| running.0 != name);
+        self.members.kill(self.members.id_of(name));
     }
 
     /// Waits until a member has stopped because it was removed.
@@ -184,12 +181,12 @@ impl Cluster {
         let text = process.output.join("\n");
         assert_eq!(status.code(), Some(0), "{text}");
         assert!(text.contains("was removed from the cluster"), "{text}");
-        self.running.retain(|running| running.0 != name);
+        self.kill(name);
     }
 
     /// A client of the running members.
     pub(crate) fn client(&self) -> Client {
-        let endpoints = self.running.iter().map(|running| self.endpoint(&running.0));
+        let endpoints = self.running().into_iter().map(|name| self.endpoint(&name));
         Client { endpoints: endpoints.collect::<Vec<_>>().join(",") }
     }
 

@@ -1,7 +1,7 @@
 //! A cluster whose members run etcd or Driftless, with the same options.
 
 use super::cluster::Cluster;
-use super::{DRIFTLESS, Process, command, driftless, eventually, signal, succeeded};
+use super::{DRIFTLESS, command, driftless, eventually, signal, succeeded};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -85,7 +85,7 @@ impl Migration {
     }
 
     fn file(&self, name: &str) -> String {
-        self.cluster.home.path().join(name).display().to_string()
+        self.cluster.home().join(name).display().to_string()
     }
 
     fn secured(&self, text: &str) -> String {
@@ -127,14 +127,14 @@ impl Migration {
     pub(crate) fn start(&mut self, program: &str, name: &str, more: &[&str]) {
         let mut server = command(if program == "etcd" { self.etcd } else { DRIFTLESS });
         server.args((program != "etcd").then_some("serve")).args(self.options(name)).args(more);
-        self.cluster.running.push((name.to_owned(), Process::spawn(server)));
+        self.cluster.launch(name, server);
     }
 
     /// Stops either program.
     pub(crate) fn stop(&mut self, name: &str) {
         signal(self.cluster.process(name).pid(), Signal::TERM);
         self.cluster.process(name).ended();
-        self.cluster.running.retain(|running| running.0 != name);
+        self.cluster.kill(name);
     }
 
     pub(crate) fn migrate(&mut self, name: &str, more: &[&str]) {
@@ -145,7 +145,7 @@ impl Migration {
     /// Kills the member, and runs `driftless hand-back`, which must succeed.
     #[track_caller]
     pub(crate) fn hand_back(&mut self, name: &str) {
-        self.cluster.running.retain(|running| running.0 != name);
+        self.cluster.kill(name);
         succeeded(&driftless(["hand-back", self.cluster.data_dir(name).to_str().unwrap()]));
     }
 

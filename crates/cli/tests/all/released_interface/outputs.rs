@@ -43,7 +43,7 @@ fn keys(session: &mut Session<'_>) {
     session.run(&format!("lease timetolive {lease} --keys"));
 
     session.run(&format!("put other value --lease {lease}"));
-    let requests = session.cluster.home.path().join("txn");
+    let requests = session.cluster.home().join("txn");
     fs::write(&requests, "\nput key value --prev-kv\nget key\ndel other --prev-kv\n\n\n").unwrap();
     let txn = session.command("txn --json").stdin(File::open(requests).unwrap()).output();
     session.add_lines("txn", &succeeded(&txn.unwrap()));

@@ -26,15 +26,15 @@ impl Session<'_> {
         let (endpoint, port) = (self.cluster.endpoint(name), reserve_port());
         let created = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
         let identity = created.cert.pem() + &created.signing_key.serialize_pem();
-        std::fs::write(self.cluster.home.path().join(format!("{name}.pem")), identity).unwrap();
+        std::fs::write(self.cluster.home().join(format!("{name}.pem")), identity).unwrap();
         let mut serve = program();
-        serve.current_dir(self.cluster.home.path());
+        serve.current_dir(self.cluster.home());
         serve.args(self.cluster.command(name, state, all, &[]).get_args());
         serve.args(["--log-format=json", "--zone=zone", "--bcrypt-cost=4"]);
         serve.args(["--strict-reconfig-check=false", "--election-timeout=10000"]);
         serve.arg(format!("--listen-client-urls=http://{endpoint},https://127.0.0.1:{port}"));
         serve.args([format!("--access-log={name}.log"), format!("--cert-file={name}.pem")]);
-        self.cluster.running.push((name.to_owned(), Process::spawn(serve)));
+        self.cluster.launch(name, serve);
         self.cluster.process(name).expect(READY);
     }
 
@@ -45,7 +45,7 @@ impl Session<'_> {
         process.ended();
         let log = process.output.join("\n");
         self.add_lines("server log", &log);
-        let access_log = self.cluster.home.path().join(format!("{name}.log"));
+        let access_log = self.cluster.home().join(format!("{name}.log"));
         self.add_lines("access log", &std::fs::read_to_string(access_log).unwrap());
     }
 
@@ -55,7 +55,7 @@ impl Session<'_> {
         for word in line.split(' ') {
             command.arg(if word == BINARY { OsStr::from_bytes(b"\xff") } else { word.as_ref() });
         }
-        command.current_dir(self.cluster.home.path());
+        command.current_dir(self.cluster.home());
         command.env("ETCDCTL_ENDPOINTS", self.cluster.endpoint(self.member));
         command.env("ETCDCTL_COMMAND_TIMEOUT", "1m");
         command

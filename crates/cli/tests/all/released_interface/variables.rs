@@ -14,7 +14,7 @@ pub(super) const PASSWORD: &str = "no valid value";
 /// has found one. The data directory in the file cannot be created, so the member then ends.
 pub(super) fn add_those_of_serve(record: &mut Record, options: &[String]) {
     let cluster = Cluster::of(1);
-    let file = cluster.home.path().join("member.yml");
+    let file = cluster.home().join("member.yml");
     let settings = format!(
         "data-dir: {}/data\nlisten-client-urls: http://{}\nlisten-peer-urls: {}\n",
         file.display(),
@@ -58,7 +58,7 @@ pub(super) fn add_those_of_clients(session: &mut Session<'_>) {
         };
         let errors = |variable: Option<&str>| {
             let mut list = program();
-            list.current_dir(session.cluster.home.path()).args(["user", "list"]).args(&arguments);
+            list.current_dir(session.cluster.home()).args(["user", "list"]).args(&arguments);
             let output = list.envs(variable.map(|name| (name, PASSWORD))).output().unwrap();
             let text = String::from_utf8_lossy(&output.stderr).into_owned();
             let lines = text.lines().filter(|line| !line.contains("names no option"));

@@ -44,7 +44,7 @@ impl Source {
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
-        self.cluster.home.path().join(name)
+        self.cluster.home().join(name)
     }
 
     pub(super) fn endpoints(&self) -> String {

@@ -141,7 +141,7 @@ fn little_cpu(name: &str) {
 }
 
 fn certificate() {
-    let file = |cluster: &Cluster| cluster.home.path().join("n3.pem");
+    let file = |cluster: &Cluster| cluster.home().join("n3.pem");
     let cluster = three_with(&[], |cluster, name, mut serve| {
         if name == "n3" {
             write_certificate(&file(cluster), 5);

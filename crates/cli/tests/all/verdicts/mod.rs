@@ -14,7 +14,7 @@ mod slow_sync;
 mod store;
 
 use crate::common::cluster::Cluster;
-use crate::common::{Process, eventually, run_by};
+use crate::common::{eventually, run_by};
 use expectation::Expected;
 use std::process::Command;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -63,7 +63,7 @@ fn three_with(options: &[&str], adapt: impl Fn(&Cluster, &str, Command) -> Comma
     for name in NAMES {
         let serve = cluster.command(name, "new", &all, &[&TIMING, options].concat());
         let serve = adapt(&cluster, name, serve);
-        cluster.running.push((name.to_owned(), Process::spawn(serve)));
+        cluster.launch(name, serve);
     }
     for name in NAMES {
         cluster.expect_ready(name);

@@ -3,7 +3,7 @@
 use super::expectation::{Expected, client_of_all};
 use super::{NAMES, TIMING, run_by, three, three_with, together};
 use crate::common::cluster::Cluster;
-use crate::common::{Client, Process, eventually, failed, last_release, signal};
+use crate::common::{Client, eventually, failed, last_release, signal};
 use driftless_diagnosis::Cause::{Down, Hung, MixedVersions, Unstable};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -118,7 +118,7 @@ fn mixed_versions() {
     let upgrade = |cluster: &mut Cluster, name: &str| {
         cluster.stop(name);
         let upgraded = cluster.command(name, "new", &cluster.initial_cluster(3), &TIMING);
-        cluster.running.push((name.to_owned(), Process::spawn(upgraded)));
+        cluster.launch(name, upgraded);
         cluster.expect_ready(name);
     };
     upgrade(&mut cluster, "n1");

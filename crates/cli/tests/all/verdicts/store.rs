@@ -3,7 +3,7 @@
 use super::expectation::Expected;
 use super::slow_sync::SlowSync;
 use super::{NAMES, TIMING, three, together};
-use crate::common::{Process, eventually};
+use crate::common::eventually;
 use crate::damage::cluster_with_values;
 use driftless_diagnosis::Cause::{Differs, NeverCompacted, Quota};
 
@@ -50,7 +50,7 @@ fn one_differs() {
     for name in NAMES {
         let mut serve = cluster.command(name, "new", &cluster.initial_cluster(3), &TIMING);
         disk.apply_to(&mut serve, "corrupt");
-        cluster.running.push((name.to_owned(), Process::spawn(serve)));
+        cluster.launch(name, serve);
     }
     for name in NAMES {
         cluster.process(name).expect("differs from that of the majority");
