@@ -157,6 +157,18 @@ impl Breach {
     }
 }
 
+impl Stall {
+    /// A violation of this kind.
+    pub(crate) fn because(self, why: impl fmt::Display) -> Breach {
+        Breach { property: Property::Liveness, stall: Some(self), detail: why.to_string() }
+    }
+
+    /// Fails the run with this kind, unless the condition holds.
+    pub(crate) fn unless(self, holds: bool, why: impl FnOnce() -> String) -> Result<(), Breach> {
+        if holds { Ok(()) } else { Err(self.because(why())) }
+    }
+}
+
 /// Fails with a property and a formatted reason unless the condition holds.
 macro_rules! ensure {
     ($condition:expr, $property:ident, $($reason:tt)+) => {

@@ -1,11 +1,8 @@
 //! The kinds of failures of progress. Shrinking keeps the kind, and a search sorts its failures by it.
 
-use crate::property::{Breach, Property};
-use std::fmt::Display;
-
 macro_rules! stalls {
     ($($name:ident: $sentence:literal,)*) => {
-        /// A way in which a cluster violates [`Property::Liveness`].
+        /// A way in which a cluster violates [`Liveness`](crate::Property::Liveness).
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         #[non_exhaustive]
         pub enum Stall {
@@ -48,16 +45,4 @@ stalls! {
     Failover: "A group elects no leader after the loss of a host",
     Balance: "The leaders do not spread over the hosts",
     Run: "The run does not end",
-}
-
-impl Stall {
-    /// A violation of this kind.
-    pub(crate) fn because(self, why: impl Display) -> Breach {
-        Breach { property: Property::Liveness, stall: Some(self), detail: why.to_string() }
-    }
-
-    /// Fails the run with this kind, unless the condition holds.
-    pub(crate) fn unless(self, holds: bool, why: impl FnOnce() -> String) -> Result<(), Breach> {
-        if holds { Ok(()) } else { Err(self.because(why())) }
-    }
 }

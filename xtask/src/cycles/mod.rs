@@ -1,10 +1,12 @@
 //! Refuses import cycles between the files of a package.
 //!
 //! A file imports another if it names that file's module or one of its items, in a `use`, a
-//! `pub use` or a path in the code. A re-exported name counts for the file that defines it. A child
+//! `pub use` or a path in the code. A re-exported name counts for the file that defines it, and the file
+//! that re-exports it must not import the user. A child
 //! is a part of its parent, so it may use the items that its enclosing modules define. All other
 //! imports, also those from a parent to its child, must not form a cycle. `mod` declarations, method
-//! calls, comments, doc links and code under `#[cfg(test)]` are not imports.
+//! calls, comments, doc links and code under `#[cfg(test)]` are not imports. Whole files
+//! under that attribute are checked like all others.
 
 mod modules;
 mod resolve;
@@ -45,7 +47,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
 
 /// Describes cycles until each file that is part of a cycle has appeared in one.
 fn cycles(modules: &Modules) -> Findings {
-    let imports = imports(modules);
+    let (imports, re_exported) = imports(modules);
     let mut findings = Findings::new();
     let mut reported = BTreeSet::new();
     for file in imports.keys() {
@@ -56,24 +58,41 @@ fn cycles(modules: &Modules) -> Findings {
             findings.push(describe(&cycle));
         }
     }
+
+    // Longer chains through such files would only show that two folders use parts of each other.
+    for import in re_exported {
+        let mut of_exporter = imports.get(import.to).into_iter().flatten();
+        if let Some(back) = of_exporter.find(|back| back.to == import.from)
+            && reported.insert(import.from)
+        {
+            findings.push(describe(&[import, *back]));
+        }
+    }
     findings
 }
 
-fn imports(modules: &Modules) -> Imports<'_> {
+/// The imports from the files that define the items, and those from the files that re-export them.
+fn imports(modules: &Modules) -> (Imports<'_>, Vec<Import<'_>>) {
     let mut imports = Imports::new();
+    let mut re_exported = Vec::new();
     for (path, module) in modules {
         for mention in &module.mentions {
-            let Some(target) = resolve::defining_module(modules, path, &mention.path) else {
-                continue;
-            };
-            let import = Import { from: &module.file, to: &modules[&target].file, mention };
-            let is_enclosing = path.starts_with(&target);
-            if !is_enclosing && import.from != import.to {
-                imports.entry(import.from).or_default().push(import);
+            let targets = resolve::named_modules(modules, path, &mention.path);
+            for target in &targets {
+                let import = Import { from: &module.file, to: &modules[target].file, mention };
+                let is_enclosing = path.starts_with(target);
+                if is_enclosing || import.from == import.to {
+                    continue;
+                }
+                if Some(target) == targets.last() {
+                    imports.entry(import.from).or_default().push(import);
+                } else {
+                    re_exported.push(import);
+                }
             }
         }
     }
-    imports
+    (imports, re_exported)
 }
 
 /// Searches breadth-first for a chain of imports from `start` back to `start`.

@@ -18,7 +18,7 @@ pub(super) type Modules = BTreeMap<Path, Module>;
 /// Returns the text of a file.
 type ReadFile<'a> = &'a dyn Fn(&str) -> Result<String, Failure>;
 
-/// A module, without its children and its tests.
+/// A module, without its children and its inline tests.
 #[derive(Default)]
 pub(super) struct Module {
     pub(super) file: String,
@@ -146,15 +146,20 @@ fn take_paths(tokens: &mut &[TokenTree], prefix: &[String]) -> Vec<Mention> {
     vec![Mention { path, line: first.span().start().line, alias }]
 }
 
-/// The tokens, without those from each `#[cfg(test)]` to the next semicolon or block.
+/// The tokens, without those from each `#[cfg(test)]` to the next semicolon or block. `mod name;` stays.
 fn without_tests(stream: TokenStream) -> Vec<TokenTree> {
     let mut kept = Vec::new();
-    let mut in_test = false;
+    let mut in_test: Option<Vec<TokenTree>> = None;
     for token in stream {
-        if in_test {
-            in_test = !is(&token, ";") && !is_group(&token, Delimiter::Brace);
+        if let Some(item) = &mut in_test {
+            let has_ended = is(&token, ";") || is_group(&token, Delimiter::Brace);
+            item.push(token);
+            if matches!(&item[..], [.., keyword, _, end] if is(keyword, "mod") && is(end, ";")) {
+                kept.append(item);
+            }
+            in_test.take_if(|_| has_ended);
         } else if is_group(&token, Delimiter::Bracket) && token.to_string() == "[cfg (test)]" {
-            in_test = true;
+            in_test = Some(Vec::new());
         } else {
             kept.push(token);
         }

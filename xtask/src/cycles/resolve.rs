@@ -2,12 +2,16 @@
 
 use super::modules::{Modules, Path};
 
-/// The module that `path` names in the module `from`, or the module that defines the item of that
-/// name. Returns `None` for the items of other crates, and for those that a macro defines.
-pub(super) fn defining_module(modules: &Modules, from: &[String], path: &[String]) -> Option<Path> {
-    match (Resolver { modules, pending: Vec::new() }).follow(from, path)? {
-        Target::Module(module) | Target::ItemOf(module) => Some(module),
-    }
+/// The module that `path` names in the module `from`, or the module that defines the item of that name. Before it come
+/// the modules that re-export the item. The items of other crates have none.
+pub(super) fn named_modules(modules: &Modules, from: &[String], path: &[String]) -> Vec<Path> {
+    let mut resolver = Resolver { modules, pending: Vec::new(), re_exporting: Vec::new() };
+    let Some(Target::Module(defining) | Target::ItemOf(defining)) = resolver.follow(from, path)
+    else {
+        return Vec::new();
+    };
+    resolver.re_exporting.push(defining);
+    resolver.re_exporting
 }
 
 enum Target {
@@ -20,21 +24,27 @@ struct Resolver<'a> {
     /// The full names whose lookup is in progress. Without them, `use log::log` or two globs of
     /// each other would be followed forever.
     pending: Vec<Path>,
+    re_exporting: Vec<Path>,
 }
 
 impl Resolver<'_> {
     fn follow(&mut self, from: &[String], path: &[String]) -> Option<Target> {
         let mut module = from.to_vec();
-        for segment in path {
+        for (number, segment) in path.iter().enumerate() {
             match segment.as_str() {
                 "crate" => module.clear(),
                 "self" => {}
                 "super" => {
                     module.pop();
                 }
-                name => match self.look_up(&module, name)? {
-                    Target::Module(next) => module = next,
-                    item @ Target::ItemOf(_) => return Some(item),
+                name => match self.look_up(&module, name) {
+                    Some(Target::Module(next)) => module = next,
+                    Some(item) => return Some(item),
+                    // The path has named this module, which does not import the name. So a macro defines it there.
+                    None if number > 0 && !self.modules[&module].uses.contains_key(name) => {
+                        return Some(Target::ItemOf(module));
+                    }
+                    None => return None,
                 },
             }
         }
@@ -55,6 +65,9 @@ impl Resolver<'_> {
         self.pending.push(full_name);
         let target = self.look_up_in_uses(module, name);
         self.pending.pop();
+        if target.is_some() {
+            self.re_exporting.push(module.to_vec());
+        }
         target
     }
 

@@ -81,7 +81,7 @@ fn comments_strings_and_other_crates_are_not_imports() {
 fn tests_are_ignored_but_the_code_after_them_is_not() {
     assert!(!closes_cycle("#[cfg(test)] mod tests { use crate::b::c::C; }"));
     assert!(!closes_cycle("impl A { #[cfg(test)] fn f(c: crate::b::c::C) {} }"));
-    assert!(closes_cycle("#[cfg(test)] mod tests; use crate::b::c::C;"));
+    assert!(closes_cycle("#[cfg(test)] use std::fmt; use crate::b::c::C;"));
     assert!(closes_cycle("#[cfg(test)] mod tests {} use crate::b::c::C;"));
 }
 
@@ -97,4 +97,27 @@ fn a_child_may_use_its_parent_but_not_a_user_of_its_parent() {
     };
     assert_eq!(with_child("struct Child(super::Parent);").len(), 0);
     assert_eq!(with_child("struct Child(crate::user::User);").len(), 1);
+}
+
+#[test]
+fn a_macro_a_re_export_or_a_folder_of_tests_hides_no_cycle() {
+    let user = ("b.rs", "use crate::a::A; pub struct B;");
+    let by_macro = [("lib.rs", "mod a; mod b;"), ("a.rs", "use crate::b::B; declare!(A);"), user];
+    assert_eq!(check(&by_macro).len(), 1);
+
+    let re_exported = [
+        ("lib.rs", "mod a; mod b;"),
+        ("a.rs", "mod inner; pub use inner::A; use crate::b::B;"),
+        ("a/inner.rs", "pub struct A;"),
+        user,
+    ];
+    assert_eq!(check(&re_exported).len(), 1);
+
+    let in_tests = [
+        ("lib.rs", "#[cfg(test)] mod search;"),
+        ("search/mod.rs", "mod a; mod b;"),
+        ("search/a.rs", "use super::b::B; struct A;"),
+        ("search/b.rs", "use super::a::A; struct B;"),
+    ];
+    assert_eq!(check(&in_tests).len(), 1);
 }

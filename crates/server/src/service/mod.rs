@@ -28,7 +28,7 @@ pub(crate) use call::off_thread;
 pub use call::{Call, Requests, Responses};
 pub use connection::Services;
 pub use connection::render_metrics;
-pub(crate) use kv::RangeBody;
+pub(crate) use kv::range_body::RangeBody;
 pub use limits::{AuthOptions, Limits};
 pub use member::Identity;
 pub(crate) use member::{LocalMember, urls_of};

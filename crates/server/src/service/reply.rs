@@ -3,7 +3,7 @@
 use super::admission::until;
 use super::budget::{Budget, Holder, Kind, Size, UNCOUNTED_BYTES};
 use super::call::Call;
-use super::kv::RangeBody;
+use super::kv::range_body::RangeBody;
 use crate::metrics::{Phase, Waiting};
 use crate::status::Status;
 use bytes::Bytes;

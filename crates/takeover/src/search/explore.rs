@@ -1,10 +1,10 @@
 //! The two searches: all states within small bounds, and long random walks.
 
-use super::forks::Fork;
 use super::log::{contains, ids_of};
 use super::machine::{Leader, Program};
 use super::operator::check_ways_out;
 use super::violation::Violation;
+use super::world::Fork;
 use super::world::{Action, World};
 use fastrand::Rng;
 use std::collections::{BTreeSet, VecDeque};

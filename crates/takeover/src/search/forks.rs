@@ -12,21 +12,9 @@
 use super::log::{Kind, Log, Members, contains, ids_of, named_in, voters_after};
 use super::machine::{CLUSTER_ID, Disk, Node, Program, successor_id};
 use super::violation::Violation;
-use super::world::World;
+use super::world::{Fork, World};
 use crate::{History, Position, Successor, restored_cluster_id};
 use std::rc::Rc;
-
-/// The origin of the second history.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Fork {
-    Etcdutl,
-    /// `driftless snapshot restore --replace`.
-    Label,
-    /// Copies of the directories were put back on all members but one.
-    Copies,
-    /// `--force-new-cluster`, with either program.
-    Forced,
-}
 
 impl World {
     pub(super) fn may_fork(&self, fork: Fork) -> bool {

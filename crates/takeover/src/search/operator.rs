@@ -1,9 +1,9 @@
 //! The faults have stopped, and the operator runs the commands that the messages name.
 
-use super::forks::Fork;
 use super::log::{Log, Members, contains, ids_of, is_majority, named_in, voters_after};
 use super::machine::{Machine, Program};
 use super::violation::Violation;
+use super::world::Fork;
 use super::world::{Action, World};
 use crate::Remedy;
 

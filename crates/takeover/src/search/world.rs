@@ -6,7 +6,6 @@
 //! excluded, because etcd alone fails in it: a member with old files completes a majority, and that majority
 //! lacks a committed entry, or acts in a term that an election has already passed.
 
-use super::forks::Fork;
 use super::log::{
     Entry, Kind, Log, Members, contains, ids_of, is_majority, named_in, voters_after,
 };
@@ -75,6 +74,18 @@ pub(super) struct World {
     pub(super) copied: (Vec<Entry>, u128),
     /// The machines that are members or have been.
     pub(super) used: Members,
+}
+
+/// The origin of the second history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum Fork {
+    Etcdutl,
+    /// `driftless snapshot restore --replace`.
+    Label,
+    /// Copies of the directories were put back on all members but one.
+    Copies,
+    /// `--force-new-cluster`, with either program.
+    Forced,
 }
 
 impl World {

@@ -1,10 +1,8 @@
 //! `etcdserverpb.KV`.
 
-mod range_body;
+pub(super) mod range_body;
 mod range_stream;
 mod writes;
-
-pub(crate) use range_body::RangeBody;
 
 use crate::backend::Backend;
 use crate::convert;
