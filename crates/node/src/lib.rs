@@ -10,19 +10,22 @@
 //!
 //! # Code map
 //!
-//! `port/` has the events and the actions. Some actions are jobs, whose completion returns as an event.
-//! The files in `node/` handle the events, and connect the following parts with the Raft algorithm. Each
-//! part owns its state, and does not know the `Node`.
+//! `port/` has the events and the actions. Some actions are jobs, whose completion returns as an event. `node/` starts and
+//! stops the node, passes each event on, and carries out the effects of the Raft algorithm.
 //!
-//! | path | state |
+//! Each other subject has one folder. Most of its files own a part of the state, and do not know the `Node`. Its
+//! `handlers` are the methods of `Node` that connect that state with the algorithm and the other subjects.
+//!
+//! | path | subject |
 //! |---|---|
 //! | `apply/` | the progress of applying entries, and the client sessions |
 //! | `storage/` | the payloads in memory, the jobs of the log, and its free space |
 //! | `peers/` | the links to peers, and their handshake |
 //! | `requests/` | pending proposals, reads and requests to the leader |
 //! | `membership/` | membership changes and leadership transfers |
+//! | `leadership/` | when a leader hands over, and to which member; all but `apply_watch.rs` are handlers |
 //! | `replication/` | when entries were sent to followers, and the commit notices that are held back |
-//! | `snapshots/` | the snapshots that are taken, sent and received |
+//! | `snapshots/` | checkpoints and transfers of the state |
 //! | `comparison/` | the comparison of the members' states (ADR 8) |
 //! | `timekeeper.rs` | when a leader appends a tick of the agreed time (ADR 9) |
 //!
@@ -34,8 +37,9 @@ mod apply;
 mod comparison;
 mod envelope;
 pub mod health;
+mod leadership;
 mod membership;
-pub mod node;
+mod node;
 mod peers;
 pub mod port;
 mod replication;
@@ -57,10 +61,8 @@ pub use driftless_log as log;
 pub use driftless_machine as machine;
 pub use driftless_raft as raft;
 pub use envelope::command_in;
-#[doc(inline)]
-pub use node::Node;
-pub use node::leadership::successors::Priority;
-pub use node::member_changes::Readmission;
+pub use leadership::successors::Priority;
+pub use membership::handlers::Readmission;
 pub use node::shared::Memory;
 pub use node::steps::StepBuffers;
 pub use peers::cluster::Lineage;
@@ -75,3 +77,51 @@ pub use storage::memory_log::MemoryLog;
 pub use storage::payloads::Payloads;
 pub use storage::recovery::cluster_after_recovery;
 pub use storage::recovery::{NoSurvivor, Recovered, recovery};
+
+use crate::comparison::handlers::choices::Choices;
+use crate::leadership::Leadership;
+use crate::leadership::apply_watch::SlowApply;
+use crate::leadership::elections::Elections;
+use crate::membership::Changes;
+use crate::node::lifecycle::Lifecycle;
+use crate::node::sharing::Sharing;
+use crate::node::steps::Steps;
+use apply::Applier;
+use comparison::Comparer;
+use comparison::replay_check::ReplayCheck;
+use comparison::replies::RecentReplies;
+use driftless_raft::Raft;
+use peers::Peers;
+use replication::Replication;
+use requests::Requests;
+use snapshots::Snapshots;
+use snapshots::turns::Turns;
+use storage::Storage;
+use timekeeper::Timekeeper;
+
+/// Runs one member of one group. It is deterministic: its state depends only on the events.
+#[derive(Debug)]
+pub struct Node {
+    options: NodeOptions,
+    raft: Raft,
+    steps: Steps,
+    lifecycle: Lifecycle,
+    peers: Peers,
+    storage: Storage,
+    replication: Replication,
+    requests: Requests,
+    changes: Changes,
+    applier: Applier,
+    snapshots: Snapshots,
+    turns: Turns,
+    comparer: Comparer,
+    /// Set until the replay after the start has been judged.
+    replay_check: Option<Box<ReplayCheck>>,
+    replies: RecentReplies,
+    choices: Choices,
+    timekeeper: Timekeeper,
+    elections: Elections,
+    leadership: Leadership,
+    slow_apply: SlowApply,
+    sharing: Sharing,
+}

@@ -4,6 +4,7 @@
 pub(crate) mod answers;
 pub(crate) mod applied_members;
 mod batch_ticks;
+pub(crate) mod handlers;
 pub(crate) mod job;
 pub(crate) mod owner;
 pub(crate) mod portable;

@@ -21,6 +21,7 @@
 mod absence;
 pub(crate) mod dispute;
 mod disputed_copy;
+pub(crate) mod handlers;
 mod job;
 pub(crate) mod replay_check;
 pub(crate) mod replies;

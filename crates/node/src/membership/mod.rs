@@ -4,10 +4,10 @@ mod addresses;
 pub(crate) mod change_request;
 mod confirmation;
 mod disk_probes;
+pub(crate) mod handlers;
 pub(crate) mod leadership_transfers;
 pub(crate) mod obstacle;
 mod probation;
-pub(crate) mod slow_apply;
 pub(crate) mod versions;
 
 use crate::apply::Applier;

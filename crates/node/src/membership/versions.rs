@@ -10,7 +10,7 @@
 //! members refuse it, with the reason.
 //!
 //! A new cluster agrees on the protocol before its first command, among the initial members that have started
-//! (`node/bootstrap.rs`).
+//! (`membership/handlers/bootstrap.rs`).
 
 use crate::membership::ChangeContext;
 use crate::port::{Action, Report, StopReason};

@@ -1,7 +1,7 @@
 //! Carries out the effects of the Raft algorithm.
 
-use crate::node::Node;
-use crate::node::elections::StepInput;
+use crate::Node;
+use crate::leadership::elections::StepInput;
 use crate::port::{Action, StopReason};
 use crate::replication::{Permission, split_backlog};
 use crate::retry::HOUSEKEEPING_US;
@@ -19,7 +19,7 @@ use driftless_raft::{
 
 impl Node {
     /// Passes an input without effects to the algorithm at once, ahead of the waiting inputs.
-    pub(super) fn inform(&mut self, input: Input) {
+    pub(crate) fn inform(&mut self, input: Input) {
         assert!(input.only_informs(), "the effects of this input would be lost");
         // Such an input uses neither the time nor the random number.
         self.raft.step(Moment { now: Time(0), random: 0 }, input, &mut Effects::new());
@@ -27,7 +27,7 @@ impl Node {
 
     /// Passes `input` to the Raft algorithm and carries out its effects, until no further inputs
     /// result from them.
-    pub(super) fn step(&mut self, moment: Moment, input: Input, actions: &mut Vec<Action>) {
+    pub(crate) fn step(&mut self, moment: Moment, input: Input, actions: &mut Vec<Action>) {
         let mut input = self.steps.begin(input);
         loop {
             let mut effects = self.steps.take_effects();
@@ -177,13 +177,13 @@ impl Node {
     }
 
     /// Sends the commit notices that no entries have replaced in time.
-    pub(super) fn send_due_notices(&mut self, now: Time, actions: &mut Vec<Action>) {
+    pub(crate) fn send_due_notices(&mut self, now: Time, actions: &mut Vec<Action>) {
         if self.replication.notices.deadline().is_some_and(|deadline| deadline <= now) {
             self.send_held_notices(actions);
         }
     }
 
-    pub(super) fn send_held_notices(&mut self, actions: &mut Vec<Action>) {
+    pub(crate) fn send_held_notices(&mut self, actions: &mut Vec<Action>) {
         for (to, message) in self.replication.notices.take_all() {
             self.peers.send(to, &PeerFrame::Raft(message), actions);
         }
@@ -236,7 +236,7 @@ impl Node {
     ///
     /// A follower hears nothing else while a frame travels. If that took an election timeout, a new term would
     /// begin, the follower would reject the frame, and the next leader would send it again.
-    pub(super) fn send_backlog(
+    pub(crate) fn send_backlog(
         &mut self,
         permission: &Permission,
         entries: &[Entry],

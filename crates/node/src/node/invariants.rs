@@ -1,6 +1,6 @@
 //! The invariants of a node between two events. The simulator and the tests check them, and a real member does not.
 
-use crate::node::Node;
+use crate::Node;
 
 impl Node {
     /// Panics if the parts of this member contradict each other.

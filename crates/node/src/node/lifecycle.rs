@@ -1,30 +1,30 @@
 //! The lifecycle of a node, from its start to its end.
 
-use crate::node::joining::Joining;
+use crate::membership::handlers::joining::Joining;
 use crate::node::stopping::Stopping;
 use driftless_raft::{Index, Time};
 
 /// The phase of a node, and what it will do later.
 #[derive(Debug, Default)]
-pub(super) struct Lifecycle {
+pub(crate) struct Lifecycle {
     phase: Phase,
     /// When to check deadlines and retries next; `None` if there are none.
-    pub(super) housekeeping_at: Option<Time>,
+    pub(crate) housekeeping_at: Option<Time>,
     /// Set while the only initial member listens for an earlier cluster. It holds no election before this time.
-    pub(super) listens_until: Option<Time>,
+    pub(crate) listens_until: Option<Time>,
     /// When this member stops because it was removed.
-    pub(super) stops_at: Option<Time>,
+    pub(crate) stops_at: Option<Time>,
     /// Whether this member has received data in the form for witnesses, before it knew that it is a
     /// witness.
-    pub(super) joins_as_witness: bool,
+    pub(crate) joins_as_witness: bool,
     /// Set while this member adds itself to the cluster.
-    pub(super) joining: Option<Joining>,
+    pub(crate) joining: Option<Joining>,
     /// Set once a graceful stop has begun.
-    pub(super) stopping: Option<Stopping>,
+    pub(crate) stopping: Option<Stopping>,
     /// Whether the state machine was opened with the state of another member, which a snapshot will replace.
-    pub(super) replaces_foreign_state: bool,
+    pub(crate) replaces_foreign_state: bool,
     /// The end of the last batch with a command or a tick.
-    pub(super) last_change: Option<Index>,
+    pub(crate) last_change: Option<Index>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,7 +38,7 @@ enum Phase {
 
 impl Lifecycle {
     /// Starts the node. Returns false if it has been started before.
-    pub(super) fn start(&mut self) -> bool {
+    pub(crate) fn start(&mut self) -> bool {
         let is_new = self.phase == Phase::New;
         if is_new {
             self.phase = Phase::Running;
@@ -46,24 +46,24 @@ impl Lifecycle {
         is_new
     }
 
-    pub(super) fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.phase = Phase::Stopped;
     }
 
-    pub(super) fn has_started(&self) -> bool {
+    pub(crate) fn has_started(&self) -> bool {
         self.phase != Phase::New
     }
 
-    pub(super) fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.is_some()
     }
 
     /// Whether this member is stopping, and applies no further batch.
-    pub(super) fn has_drained(&self) -> bool {
+    pub(crate) fn has_drained(&self) -> bool {
         self.stopping.as_ref().is_some_and(|stopping| stopping.drains_until.is_none())
     }
 
-    pub(super) fn has_stopped(&self) -> bool {
+    pub(crate) fn has_stopped(&self) -> bool {
         self.phase == Phase::Stopped
     }
 }

@@ -1,89 +1,24 @@
-//! The node: it takes events, returns actions, and owns all state of a member.
+//! The core of the node: it passes each event to the handlers of its subject, and runs the algorithm.
 
-mod apply;
-pub(crate) mod bootstrap;
-mod choices;
-mod clients;
-pub(crate) mod comparison;
 mod effects;
-mod elections;
-pub(crate) mod forced;
-mod frames;
-mod full_disks;
 pub(crate) mod invariants;
-mod joining;
-mod leader_requests;
-pub(crate) mod leadership;
-mod lifecycle;
-mod log_events;
-mod log_repair;
-pub(crate) mod machine_port;
-pub(crate) mod member_changes;
-mod proposing;
-mod replay_check;
+pub(crate) mod lifecycle;
 pub(crate) mod shared;
-mod sharing;
-pub(crate) mod snapshot_turns;
-mod snapshots;
-mod start;
+pub(crate) mod sharing;
+pub(crate) mod start;
 pub(crate) mod steps;
-mod stopping;
-mod waits;
+pub(crate) mod stopping;
 
-use crate::apply::Applier;
-use crate::comparison::Comparer;
-use crate::comparison::replay_check::ReplayCheck;
-use crate::comparison::replies::RecentReplies;
-use crate::membership::Changes;
-use crate::membership::slow_apply::SlowApply;
-use crate::node::choices::Choices;
-use crate::node::elections::Elections;
-use crate::node::leadership::Leadership;
-use crate::node::lifecycle::Lifecycle;
-use crate::node::sharing::Sharing;
-use crate::node::steps::Steps;
-use crate::peers::Peers;
+use crate::Node;
 use crate::peers::dialling::MembershipView;
 use crate::port::{
-    Action, Answer, Event, Members, NodeOptions, RequestError, Status, StopReason, VersionStatus,
+    Action, Answer, Event, Members, RequestError, Status, StopReason, VersionStatus,
 };
-use crate::replication::Replication;
-use crate::requests::{Requests, refuse, refuse_all};
+use crate::requests::{refuse, refuse_all};
 use crate::retry::HOUSEKEEPING_US;
-use crate::snapshots::Snapshots;
-use crate::snapshots::turns::Turns;
-use crate::storage::Storage;
-use crate::timekeeper::Timekeeper;
 use driftless_codec::Versions;
 use driftless_raft::{Input, Moment, NodeId, Note, Position, Raft, Time};
 use std::collections::BTreeMap;
-
-/// Runs one member of one group. It is deterministic: its state depends only on the events.
-#[derive(Debug)]
-pub struct Node {
-    options: NodeOptions,
-    raft: Raft,
-    steps: Steps,
-    lifecycle: Lifecycle,
-    peers: Peers,
-    storage: Storage,
-    replication: Replication,
-    requests: Requests,
-    changes: Changes,
-    applier: Applier,
-    snapshots: Snapshots,
-    turns: Turns,
-    comparer: Comparer,
-    /// Set until the replay after the start has been judged.
-    replay_check: Option<Box<ReplayCheck>>,
-    replies: RecentReplies,
-    choices: Choices,
-    timekeeper: Timekeeper,
-    elections: Elections,
-    leadership: Leadership,
-    slow_apply: SlowApply,
-    sharing: Sharing,
-}
 
 impl Node {
     /// Handles one event. Adds actions to `actions`, to be executed in order.
@@ -293,7 +228,7 @@ impl Node {
     }
 
     /// Whether this member votes but stores no data.
-    fn is_witness(&self) -> bool {
+    pub(crate) fn is_witness(&self) -> bool {
         let says_so = self.options.witness || self.lifecycle.joins_as_witness;
         says_so || self.raft.membership().is_witness(self.raft.id())
     }
@@ -397,7 +332,7 @@ impl Node {
     }
 
     /// Stops the node, and answers all waiting requests.
-    fn stop(&mut self, actions: &mut Vec<Action>) {
+    pub(crate) fn stop(&mut self, actions: &mut Vec<Action>) {
         self.lifecycle.stop();
         let removed = |action: &Action| matches!(action, Action::Stop(StopReason::Removed));
         if actions.iter().any(removed) {

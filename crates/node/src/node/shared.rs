@@ -1,8 +1,8 @@
 //! A node that shares its log, its connections and its memory with the nodes of other groups.
 
 use super::steps::StepBuffers;
-use crate::node::Node;
-use crate::node::leadership::successors::{Preference, Priority};
+use crate::Node;
+use crate::leadership::successors::{Preference, Priority};
 use crate::node::sharing::Sharing;
 use crate::port::{Action, LinkId, Report, StopReason};
 use crate::storage::commit_records::CommitRecords;
@@ -21,12 +21,12 @@ pub struct Memory {
 
 impl Node {
     /// The size of the entries that may wait at this leader.
-    pub(super) fn pending_bytes_max(&self) -> usize {
+    pub(crate) fn pending_bytes_max(&self) -> usize {
         self.sharing.pending_bytes_max().unwrap_or(self.options.pending_bytes_max)
     }
 
     /// The link to `peer` has opened or closed. A leader that has quiesced without a peer must now reach it.
-    pub(super) fn report_connected(
+    pub(crate) fn report_connected(
         &mut self,
         moment: Moment,
         peer: NodeId,

@@ -1,7 +1,7 @@
 //! Whether a node shares its process with the nodes of other groups, and what its host has told it.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Sharing {
+pub(crate) enum Sharing {
     /// The node has the memory that its options allow, and detects a pause by a missed deadline.
     Alone,
     /// The node is one of many on a host.
@@ -17,42 +17,42 @@ pub(super) enum Sharing {
 }
 
 impl Sharing {
-    pub(super) fn is_alone(self) -> bool {
+    pub(crate) fn is_alone(self) -> bool {
         self == Self::Alone
     }
 
     /// The host's limit for the waiting entries of this node, if there is one.
-    pub(super) fn pending_bytes_max(self) -> Option<usize> {
+    pub(crate) fn pending_bytes_max(self) -> Option<usize> {
         match self {
             Self::Alone => None,
             Self::OnHost { pending_bytes_max, .. } => Some(pending_bytes_max),
         }
     }
 
-    pub(super) fn limit_pending(&mut self, bytes_max: usize) {
+    pub(crate) fn limit_pending(&mut self, bytes_max: usize) {
         if let Self::OnHost { pending_bytes_max, .. } = self {
             *pending_bytes_max = bytes_max;
         }
     }
 
-    pub(super) fn has_waiting_handshake(self) -> bool {
+    pub(crate) fn has_waiting_handshake(self) -> bool {
         matches!(self, Self::OnHost { has_waiting_handshake: true, .. })
     }
 
-    pub(super) fn set_waiting_handshake(&mut self, is_waiting: bool) {
+    pub(crate) fn set_waiting_handshake(&mut self, is_waiting: bool) {
         if let Self::OnHost { has_waiting_handshake, .. } = self {
             *has_waiting_handshake = is_waiting;
         }
     }
 
-    pub(super) fn note_pause(&mut self) {
+    pub(crate) fn note_pause(&mut self) {
         if let Self::OnHost { was_paused, .. } = self {
             *was_paused = true;
         }
     }
 
     /// Whether the host was paused since the previous call. `None` if the node detects pauses itself.
-    pub(super) fn take_pause(&mut self) -> Option<bool> {
+    pub(crate) fn take_pause(&mut self) -> Option<bool> {
         match self {
             Self::Alone => None,
             Self::OnHost { was_paused, .. } => Some(std::mem::take(was_paused)),

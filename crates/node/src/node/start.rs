@@ -1,17 +1,17 @@
 //! Creates a node from the content of its log and its state machine, and takes its first step.
 
+use crate::Node;
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::owner::{is_foreign, owner_text};
 use crate::apply::sessions::Sessions;
 use crate::apply::{Applier, sidecar};
 use crate::comparison::Comparer;
+use crate::comparison::handlers::choices::Choices;
 use crate::comparison::replies::RecentReplies;
+use crate::leadership::Leadership;
+use crate::leadership::apply_watch::SlowApply;
+use crate::leadership::elections::Elections;
 use crate::membership::Changes;
-use crate::membership::slow_apply::SlowApply;
-use crate::node::Node;
-use crate::node::choices::Choices;
-use crate::node::elections::Elections;
-use crate::node::leadership::Leadership;
 use crate::node::lifecycle::Lifecycle;
 use crate::node::sharing::Sharing;
 use crate::node::steps::Steps;
@@ -32,7 +32,7 @@ use driftless_raft::{
 };
 use std::collections::BTreeMap;
 
-pub(super) const FOREIGN_STATE: StartError = StartError::Machine(
+pub(crate) const FOREIGN_STATE: StartError = StartError::Machine(
     "its files belong to another cluster, or to another data directory: move them away, and put this \
      member's own files back if they still exist",
 );
@@ -134,7 +134,7 @@ impl Node {
     }
 
     /// The first work of the node, in its first flush.
-    pub(super) fn begin(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+    pub(crate) fn begin(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         // No entries are handed to the log before it has reported its free space.
         actions.push(Action::Log(LogJob::Claim { bytes: 0 }));
 

@@ -3,7 +3,7 @@
 //! A stopping member first *drains*: it stores no further command, and applies those that it has. So if all members stop
 //! at once, each acknowledged command is in the snapshots of a majority, whose state wins after the restart.
 
-use crate::node::Node;
+use crate::Node;
 use crate::port::{Action, Answer, RequestError, RequestToken};
 use crate::timekeeper::tick_in;
 use driftless_codec::{Entry, EntryKind};
@@ -14,16 +14,16 @@ const DRAIN_HEARTBEATS_MAX: u64 = 3;
 
 /// A graceful stop that has begun.
 #[derive(Debug)]
-pub(super) struct Stopping {
+pub(crate) struct Stopping {
     /// The requests that wait for the last snapshot.
     requests: Vec<RequestToken>,
     /// `None` once the member applies no further batch.
-    pub(super) drains_until: Option<Time>,
+    pub(crate) drains_until: Option<Time>,
 }
 
 impl Node {
     /// From now on, this member serves no client.
-    pub(super) fn prepare_stop(
+    pub(crate) fn prepare_stop(
         &mut self,
         now: Time,
         token: RequestToken,
@@ -37,7 +37,7 @@ impl Node {
 
     /// Removes the entries that this stopping member lacks from an append, if they would change the state. Returns
     /// whether the rest of the message is of use. Otherwise, a response would only make the leader repeat it at once.
-    pub(super) fn refuse_new_commands(
+    pub(crate) fn refuse_new_commands(
         &self,
         message: &mut Message,
         entries: &mut Vec<Entry>,
@@ -53,7 +53,7 @@ impl Node {
     }
 
     /// Ends the draining, takes the last snapshot, and answers the requests for it.
-    pub(super) fn advance_stop(&mut self, now: Time, actions: &mut Vec<Action>) {
+    pub(crate) fn advance_stop(&mut self, now: Time, actions: &mut Vec<Action>) {
         let Some(stopping) = &mut self.lifecycle.stopping else { return };
         if let Some(until) = stopping.drains_until {
             if now < until && self.applier.applied().index < self.raft.last().index {
@@ -78,7 +78,7 @@ impl Node {
         }
     }
 
-    pub(super) fn answer_stop_requests(&mut self, answer: &Answer, actions: &mut Vec<Action>) {
+    pub(crate) fn answer_stop_requests(&mut self, answer: &Answer, actions: &mut Vec<Action>) {
         let tokens =
             self.lifecycle.stopping.iter_mut().flat_map(|it| std::mem::take(&mut it.requests));
         actions.extend(tokens.map(|token| Action::Answer { token, answer: answer.clone() }));

@@ -8,6 +8,7 @@ pub(crate) mod cluster;
 mod copies;
 pub(crate) mod dialling;
 mod empty_members;
+pub(crate) mod handlers;
 mod handshake;
 mod identities;
 mod lookups;

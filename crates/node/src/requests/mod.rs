@@ -2,6 +2,7 @@
 
 mod byte_limit;
 pub(crate) mod forwarded;
+pub(crate) mod handlers;
 mod leader_replies;
 mod leader_requests;
 pub(crate) mod proposals;

@@ -7,6 +7,7 @@
 
 mod copy;
 pub(crate) mod due;
+pub(crate) mod handlers;
 mod incoming;
 mod loads;
 mod reception;

@@ -3,6 +3,7 @@
 
 pub(crate) mod cache;
 pub(crate) mod commit_records;
+pub(crate) mod handlers;
 pub(crate) mod log_port;
 pub(crate) mod log_repair;
 pub(crate) mod log_space;

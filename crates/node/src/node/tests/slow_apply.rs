@@ -179,7 +179,7 @@ fn a_voter_that_has_applied_a_part_of_the_batch_is_not_further() {
     // The followers begin the last command, but do not count as slow.
     for id in cluster.followers() {
         let node = cluster.members.get_mut(&id).unwrap().node.as_mut().unwrap();
-        node.slow_apply = crate::membership::slow_apply::SlowApply::new(100 * SECOND);
+        node.slow_apply = crate::leadership::apply_watch::SlowApply::new(100 * SECOND);
     }
     cluster.assert_no_election(30 * SECOND);
 }

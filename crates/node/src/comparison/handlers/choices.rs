@@ -1,0 +1,109 @@
+//! The operator's choice of this member's state, when the states differ and no majority agrees.
+
+use crate::Node;
+use crate::apply::tally::ComparisonEntry;
+use crate::comparison::dispute::have_all_answered;
+use crate::port::{Action, Answer, RequestError, RequestToken};
+use driftless_codec::EntryKind;
+use driftless_raft::{Index, Moment, Time};
+
+/// The requests to choose the state of this member.
+#[derive(Debug, Default)]
+pub(crate) struct Choices {
+    /// Each request with its deadline.
+    waiting: Vec<(RequestToken, Time)>,
+    /// Until then, the choice waits for the digests of all connected voters. It replaces only the states whose digests
+    /// precede it. But a voter may be unable to catch up before the choice.
+    waits_until: Time,
+    /// The last applied entry when the choice was first proposed, and when to propose it again.
+    proposed: Option<(Index, Time)>,
+}
+
+impl Choices {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    pub(crate) fn add(&mut self, now: Time, token: RequestToken, deadline: Time) {
+        if self.is_empty() {
+            self.waits_until = now.after(deadline.since(now) / 2);
+        }
+        self.waiting.push((token, deadline));
+    }
+
+    /// Gives `answer` to the requests whose deadline is not after `until`.
+    fn answer(&mut self, until: Time, answer: &Answer, actions: &mut Vec<Action>) {
+        for (token, _) in self.waiting.extract_if(.., |(_, deadline)| *deadline <= until) {
+            actions.push(Action::Answer { token, answer: answer.clone() });
+        }
+        if self.is_empty() {
+            self.proposed = None;
+        }
+    }
+
+    pub(crate) fn refuse(&mut self, error: RequestError, actions: &mut Vec<Action>) {
+        self.answer(Time(u64::MAX), &Answer::Refused(error), actions);
+    }
+}
+
+impl Node {
+    /// Acts on a choice that has been applied, and proposes one that waits.
+    pub(crate) fn advance_choices(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let me = self.raft.id();
+        let chosen_at = self.tally().last_choice.filter(|it| it.member == me).map(|it| it.entry);
+        if self.comparer.verdict().replay_mismatch.is_some_and(|at| chosen_at > Some(at)) {
+            self.comparer.accept_replay();
+        }
+        if self.choices.is_empty() {
+            return;
+        }
+
+        if self.choices.proposed.is_some_and(|(after, _)| chosen_at > Some(after)) {
+            self.choices.answer(Time(u64::MAX), &Answer::Changed, actions);
+        } else if let Some(error) = self.refusal_of_choice() {
+            self.choices.refuse(error, actions);
+        } else {
+            self.propose_choice(moment, actions);
+            let error = if self.choices.proposed.is_some() {
+                RequestError::TimedOut
+            } else {
+                RequestError::DigestsMissing
+            };
+            self.choices.answer(moment.now, &Answer::Refused(error), actions);
+        }
+    }
+
+    fn refusal_of_choice(&self) -> Option<RequestError> {
+        let tally = self.tally();
+        let is_disputed = tally.is_undecided || !tally.differing.is_empty();
+        let has_majority = tally.majority(self.applier.members().membership()).is_some();
+        if !self.comparer.knows_dispute() {
+            // The member is still replaying its log.
+            None
+        } else if self.differs(self.raft.id()) {
+            Some(RequestError::Corrupt)
+        } else if self.comparer.verdict().replay_mismatch.is_some() {
+            None
+        } else {
+            (!is_disputed || has_majority).then_some(RequestError::NothingToChoose)
+        }
+    }
+
+    fn propose_choice(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let (tally, member) = (self.tally(), self.raft.id());
+        if !self.comparer.has_joined(tally.at)
+            || !tally.has_digest_of(member)
+            || moment.now < self.choices.waits_until
+                && !have_all_answered(tally, &self.connected_voters())
+            || self.choices.proposed.is_some_and(|(_, again_at)| moment.now < again_at)
+        {
+            return;
+        }
+
+        let entry = ComparisonEntry::Choice { at: tally.at, member };
+        let after = self.choices.proposed.map_or(self.applier.applied().index, |(after, _)| after);
+        self.choices.proposed =
+            Some((after, moment.now.after(self.options.raft.election_timeout_us)));
+        self.propose_own(moment, EntryKind::Noop, &[entry.encode()], actions);
+    }
+}
