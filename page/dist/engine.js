@@ -31,7 +31,7 @@ export async function catalog() {
     return request("catalog", {});
 }
 /**
- * A moment as a test: the content of a file for `crates/play/tests/moments/`, with the run, and the
+ * A moment as a test: the content of a file for `crates/simulator/play/tests/moments/`, with the run, and the
  * state of all servers at this time.
  */
 export async function asTest(run, at) {

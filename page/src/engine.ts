@@ -37,7 +37,7 @@ export async function catalog(): Promise<Catalog> {
 }
 
 /**
- * A moment as a test: the content of a file for `crates/play/tests/moments/`, with the run, and the
+ * A moment as a test: the content of a file for `crates/simulator/play/tests/moments/`, with the run, and the
  * state of all servers at this time.
  */
 export async function asTest(run: Run, at: Time): Promise<string> {

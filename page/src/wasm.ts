@@ -18,7 +18,7 @@ interface Exports {
   stopped_call(): number;
 }
 
-/** A call of the algorithm that panics, as `Stop` in `crates/play/src/guard.rs`. */
+/** A call of the algorithm that panics, as `Stop` in `crates/simulator/play/src/guard.rs`. */
 interface Stop {
   call: number;
   reason: string;

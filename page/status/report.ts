@@ -1,4 +1,4 @@
-/** The JSON of `/status`, as far as the page uses it. `crates/diagnosis` documents the fields. */
+/** The JSON of `/status`, as far as the page uses it. `crates/server/diagnosis` documents the fields. */
 
 export interface Report {
   observer: string;

@@ -280,7 +280,7 @@ describe("the page of a member", { skip }, () => {
 test("the page keeps the history that a restarted member has lost, and links only to web pages", async () => {
   /** The modules import nothing. @param {string} name */
   const built = (name) => {
-    const text = readFileSync(new URL(`../../crates/server/page/status/${name}.js`, import.meta.url));
+    const text = readFileSync(new URL(`../../crates/server/server/page/status/${name}.js`, import.meta.url));
     return import(`data:text/javascript;base64,${text.toString("base64")}`);
   };
   const { freshFacts, merge, HOUR_MS } = await built("report");

@@ -17,19 +17,19 @@ const EXAMPLE_IMPORTS: &[&str] = &["driftless", "driftless-sim", "driftless-sqli
 /// The packages that the simulator runs, and the simulator. Their results depend only on the seed:
 /// Clippy refuses clocks and hash maps.
 const DETERMINISTIC: &[&str] = &[
-    "crates/takeover",
-    "crates/checker",
-    "crates/codec",
-    "crates/host",
-    "crates/kv",
-    "crates/log",
-    "crates/machine",
-    "crates/node",
-    "crates/play",
+    "crates/server/takeover",
+    "crates/simulator/checker",
+    "crates/library/codec",
+    "crates/library/host",
+    "crates/server/kv",
+    "crates/library/log",
+    "crates/library/machine",
+    "crates/library/node",
+    "crates/simulator/play",
     "crates/raft",
     "crates/sim",
-    "crates/typed",
-    "crates/workload",
+    "crates/library/typed",
+    "crates/simulator/workload",
 ];
 
 /// The `clippy.toml` of these packages. Each has a copy.
@@ -256,7 +256,7 @@ mod tests {
                 package("driftless-raft", "crates/raft", ""),
                 package(
                     "driftless-kv",
-                    "crates/kv",
+                    "crates/server/kv",
                     &format!("{table}\ndriftless-raft.workspace = true"),
                 ),
             ];
@@ -272,7 +272,7 @@ mod tests {
             package("driftless-raft", "crates/raft", ""),
             package(
                 "driftless-kv",
-                "crates/kv",
+                "crates/server/kv",
                 "[dependencies]\nr = { package = \"driftless-raft\", path = \"../raft\" }",
             ),
         ];
@@ -285,7 +285,7 @@ mod tests {
             package("driftless-raft", "crates/raft", ""),
             package(
                 "driftless-codec",
-                "crates/codec",
+                "crates/library/codec",
                 "[dependencies]\ndriftless-raft.workspace = true\nbytes = \"1\"",
             ),
         ];
@@ -321,11 +321,14 @@ mod tests {
             let folder = file.split("/src/").next().unwrap();
             !findings.iter().any(|finding| finding.starts_with(folder))
         };
-        assert!(is_accepted("crates/kv/src/lib.rs", "//! Part of the server: a store."));
-        assert!(!is_accepted("crates/kv/src/lib.rs", "//! Part of the library: a store."));
-        assert!(!is_accepted("crates/kv/src/lib.rs", "//! The server: a store."));
-        assert!(!is_accepted("crates/kv/src/lib.rs", "//! A store.\n//! Part of the server: it."));
-        assert!(!is_accepted("crates/kv/src/other.rs", "//! Part of the server: a store."));
+        assert!(is_accepted("crates/server/kv/src/lib.rs", "//! Part of the server: a store."));
+        assert!(!is_accepted("crates/server/kv/src/lib.rs", "//! Part of the library: a store."));
+        assert!(!is_accepted("crates/server/kv/src/lib.rs", "//! The server: a store."));
+        assert!(!is_accepted(
+            "crates/server/kv/src/lib.rs",
+            "//! A store.\n//! Part of the server: it."
+        ));
+        assert!(!is_accepted("crates/server/kv/src/other.rs", "//! Part of the server: a store."));
         assert!(is_accepted("crates/sim/src/lib.rs", "//! The simulator: a cluster."));
         assert!(is_accepted("xtask/src/main.rs", "//! For development: commands."));
     }

@@ -35,8 +35,8 @@ use workspace::Workspace;
 const USAGE: &str = "\
 Development commands of this workspace.
 
-  cargo xtask api [--write]         checks that crates/api/src/generated matches the schema
-                                    (crates/api/api.schema); --write generates it
+  cargo xtask api [--write]         checks that crates/server/etcd-api/src/generated matches the schema
+                                    (crates/server/etcd-api/api.schema); --write generates it
   cargo xtask check                 runs api, cycles, differences, imports, paper, readme and tidy, and
                                     checks that a real member cannot run a deliberate fault
   cargo xtask check --deep [HOURS]  runs the model checker with wide bounds, then with wider ones

@@ -2,7 +2,7 @@
 //! and their environment is built, and a check must detect it.
 //!
 //! There are three kinds, and `driftless serve` can run none of them. The model checker
-//! (`crates/checker`) breaks a rule around the real step of the algorithm, finds what that
+//! (`crates/simulator/checker`) breaks a rule around the real step of the algorithm, finds what that
 //! violates, and searches the same bounds without the mutation. Mutations of the node and the host
 //! are made in a copy of the sources (`node_mutations.toml`), where a named test must fail.
 //! Mutations of the environment are in the simulator (`Sabotage`), where one of many seeds detects
@@ -87,15 +87,15 @@ impl SourceMutation {
         let (package, folder, target): (_, _, &[&str]) = if self.number == SQLITE {
             ("driftless-sqlite", "crates/sqlite", &["--test", "all"])
         } else if self.number == VALUE_FILE && self.simulation.is_some() {
-            ("driftless-workload", "crates/workload", &["--test", "all"])
+            ("driftless-workload", "crates/simulator/workload", &["--test", "all"])
         } else if self.simulation.is_some() {
             ("driftless-sim", "crates/sim", &["--test", "all"])
         } else if self.file.starts_with("crates/raft/") {
             ("driftless-raft", "crates/raft", &["--test", "all"])
-        } else if self.file.starts_with("crates/host/") {
-            ("driftless-host", "crates/host", &["--lib"])
+        } else if self.file.starts_with("crates/library/host/") {
+            ("driftless-host", "crates/library/host", &["--lib"])
         } else {
-            ("driftless-node", "crates/node", &["--lib"])
+            ("driftless-node", "crates/library/node", &["--lib"])
         };
         let target = target.iter().map(ToString::to_string).collect();
         NamedTest { name: &self.test, package, folder, target }
@@ -136,13 +136,15 @@ const FEATURE: &str = "model-checking";
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let mut findings = Findings::new();
     if enables_feature(&workspace.manifest("Cargo.toml")?["workspace"]) {
-        findings.push(format!("Cargo.toml: only crates/checker may enable {FEATURE}"));
+        findings.push(format!("Cargo.toml: only crates/simulator/checker may enable {FEATURE}"));
     }
     for package in workspace.packages()? {
         let folder = &package.folder;
         let manifest = toml::Value::Table(package.manifest.clone());
-        if folder != "crates/checker" && enables_feature(&manifest) {
-            findings.push(format!("{folder}/Cargo.toml: only crates/checker may enable {FEATURE}"));
+        if folder != "crates/simulator/checker" && enables_feature(&manifest) {
+            findings.push(format!(
+                "{folder}/Cargo.toml: only crates/simulator/checker may enable {FEATURE}"
+            ));
         }
         if package.manifest.contains_key("features") {
             let features = &package.manifest["features"];
@@ -152,7 +154,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
             }
         }
         for file in workspace.files(folder, "rs")? {
-            let is_tool = file.starts_with("crates/checker/") || folder == "xtask";
+            let is_tool = file.starts_with("crates/simulator/checker/") || folder == "xtask";
             let is_simulation = file.starts_with("crates/sim/") || folder == "crates/cli";
             if is_tool || source::is_test_file(&file) || file.contains("/tests/") {
                 continue;

@@ -15,11 +15,11 @@ use std::fmt::Write as _;
 const RULES: &str = "docs/learners/paper.tsv";
 const DOCUMENT: &str = "docs/learners/paper.md";
 /// The rules and their lines of code, for the page "Watch Raft decide".
-const PAGE_RULES: &str = "crates/play/src/rules/generated.rs";
+const PAGE_RULES: &str = "crates/simulator/play/src/rules/generated.rs";
 
 /// The packages that cite and test rules.
 const PACKAGES: [(&str, &str); 2] =
-    [("crates/raft", "driftless-raft"), ("crates/node", "driftless-node")];
+    [("crates/raft", "driftless-raft"), ("crates/library/node", "driftless-node")];
 
 /// A rule of the paper.
 pub(crate) struct Rule {

@@ -28,7 +28,7 @@ pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {
     let of_tests = features(workspace, &["--workspace", "--edges=normal,build,dev"])?;
     for package in of_programs.difference(&of_tests) {
         findings.push(format!(
-            "crates/workspace-hack/Cargo.toml: add the features that the tests enable beyond {package}"
+            "crates/development/workspace-hack/Cargo.toml: add the features that the tests enable beyond {package}"
         ));
     }
     Ok(findings)

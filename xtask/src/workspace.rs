@@ -80,10 +80,14 @@ impl Workspace {
     /// The packages in `crates/` and `examples/`, and this one, ordered by folder.
     pub(crate) fn packages(&self) -> Result<Vec<Package>, Failure> {
         let mut folders = vec!["xtask".to_owned()];
-        for home in ["crates", "examples"] {
-            for entry in self.entries(home)? {
+        let mut homes = vec!["crates".to_owned(), "examples".to_owned()];
+        while let Some(home) = homes.pop() {
+            for entry in self.entries(&home)? {
                 if self.exists(&format!("{entry}/Cargo.toml")) {
                     folders.push(entry);
+                } else if home == "crates" && self.path(&entry).is_dir() {
+                    // The internal crates of a product.
+                    homes.push(entry);
                 }
             }
         }

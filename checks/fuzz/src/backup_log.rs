@@ -1,6 +1,6 @@
 //! The frames in the log of a continuous backup.
 
-#[path = "../../../crates/backup/src/continuous/frame.rs"]
+#[path = "../../../crates/server/backup/src/continuous/frame.rs"]
 mod frame;
 
 use prost::encoding::{bytes, uint64};

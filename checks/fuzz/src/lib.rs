@@ -4,7 +4,7 @@ pub mod backup_log;
 pub mod codec;
 pub mod etcd_files;
 pub mod host;
-#[path = "../../../crates/http2/tests/fuzz/targets.rs"]
+#[path = "../../../crates/server/http2/tests/fuzz/targets.rs"]
 pub mod http2;
 pub mod log;
 #[path = "../../../examples/redis/src/request.rs"]

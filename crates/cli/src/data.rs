@@ -5,7 +5,7 @@ use crate::output::print;
 use crate::owner::KeepOwner;
 use clap::{Args, Subcommand};
 use driftless::internal::keep_cluster;
-use driftless_data_dir::data_dir::{Outcome, Refusal, Replacement};
+use driftless_server_data::data_dir::{Outcome, Refusal, Replacement};
 use std::path::{Path, PathBuf};
 
 /// Set the data of a stopped member aside, or undo that or a restore

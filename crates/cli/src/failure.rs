@@ -2,11 +2,11 @@
 
 use crate::write_out::{is_stderr_json, print_stderr};
 use clap::error::ErrorKind;
-use driftless_api::error_texts;
-use driftless_api::escape::escape_within_lines;
 use driftless_backup::{BackupError, CopyError};
-use driftless_client::are_all_refused;
-use driftless_data_dir::VerifyError;
+use driftless_etcd_api::error_texts;
+use driftless_etcd_api::escape::escape_within_lines;
+use driftless_etcd_client::are_all_refused;
+use driftless_server_data::VerifyError;
 use serde_json::json;
 use std::fmt::{self, Display};
 use std::io;
@@ -103,15 +103,15 @@ impl Display for Failure {
     }
 }
 
-impl From<driftless_client::Error> for Failure {
-    fn from(error: driftless_client::Error) -> Self {
+impl From<driftless_etcd_client::Error> for Failure {
+    fn from(error: driftless_etcd_client::Error) -> Self {
         let kind = if error.is_unanswered() { Self::Unreachable } else { Self::Failed };
         match &error {
-            driftless_client::Error::Unreachable { tried, .. } if are_all_refused(tried) => {
+            driftless_etcd_client::Error::Unreachable { tried, .. } if are_all_refused(tried) => {
                 kind(format!("{error}\n{}", where_members_run(Path::new("/"))))
             }
             // etcd's API names this refusal only by its text.
-            driftless_client::Error::Refused { status, .. }
+            driftless_etcd_client::Error::Refused { status, .. }
                 if status.message().contains(error_texts::UNHEALTHY) =>
             {
                 Self::Unhealthy(error.to_string())

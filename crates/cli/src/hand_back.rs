@@ -7,7 +7,7 @@ use clap::Args;
 use driftless_backup::hand_back::{
     ClusterVersion, HandBackError, HandBackOptions, HandedBack, Written, hand_back,
 };
-use driftless_data_dir::data_dir::{Inventory, PendingRenewal};
+use driftless_server_data::data_dir::{Inventory, PendingRenewal};
 use std::path::PathBuf;
 
 /// Turn the data directory of a stopped member into that of an etcd member

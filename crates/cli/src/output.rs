@@ -4,13 +4,13 @@ use crate::failure::{Failure, output_failed};
 use crate::write_out::{is_stderr_json, print_stderr};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use driftless_api::escape::{escape_controls, escape_within_lines};
+use driftless_etcd_api::escape::{escape_controls, escape_within_lines};
 use serde::Serialize;
 use serde_json::{Serializer, Value, json};
 use std::borrow::Cow;
 use std::io::{self, BufWriter, Write};
 
-pub(crate) use driftless_api::escape::readable;
+pub(crate) use driftless_etcd_api::escape::readable;
 
 /// Writes a message to stderr, after which the command continues.
 pub(crate) fn notify(message: &str) {

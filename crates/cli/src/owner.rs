@@ -1,7 +1,7 @@
 //! Lets root run a command on the data directory of the service's user.
 
 use crate::output::notify;
-use driftless_data_dir::data_dir::Owner;
+use driftless_server_data::data_dir::Owner;
 use std::path::Path;
 
 /// Gives the new files to the owner of the directory when it is dropped, also after a failure.

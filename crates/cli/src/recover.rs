@@ -6,8 +6,8 @@ use crate::owner::KeepOwner;
 use clap::Args;
 use driftless::internal::check_cluster_is_lost;
 use driftless::{RecoverError, Recovered};
-use driftless_data_dir::data_dir::DataDir;
-use driftless_data_dir::data_dir::PendingRenewal;
+use driftless_server_data::data_dir::DataDir;
+use driftless_server_data::data_dir::PendingRenewal;
 use serde_json::json;
 use std::path::PathBuf;
 

@@ -3,7 +3,7 @@
 use crate::failure::Failure;
 use crate::output::print;
 use clap::{Args, Subcommand};
-use driftless_data_dir::verify_log;
+use driftless_server_data::verify_log;
 use std::path::PathBuf;
 
 /// Inspect a member's log on disk

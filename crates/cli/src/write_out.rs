@@ -1,6 +1,6 @@
 //! The format that `--write-out` selects, and the writer of stderr.
 
-use driftless_api::escape::escape_within_lines;
+use driftless_etcd_api::escape::escape_within_lines;
 use std::io::{self, Write as _};
 use std::sync::OnceLock;
 

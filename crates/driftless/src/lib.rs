@@ -251,14 +251,14 @@ mod manual {
 /// Runs the examples of re-exported types, whose own crates cannot start a cluster.
 #[cfg(doctest)]
 mod examples {
-    #[doc = include_str!("../../typed/src/examples/app.md")]
+    #[doc = include_str!("../../library/typed/src/examples/app.md")]
     struct App;
-    #[doc = include_str!("../../typed/src/examples/context.md")]
+    #[doc = include_str!("../../library/typed/src/examples/context.md")]
     struct Context;
-    #[doc = include_str!("../../typed/src/examples/typed.md")]
+    #[doc = include_str!("../../library/typed/src/examples/typed.md")]
     struct Typed;
-    #[doc = include_str!("../../typed/src/examples/queries.md")]
+    #[doc = include_str!("../../library/typed/src/examples/queries.md")]
     struct Queries;
-    #[doc = include_str!("../../machine/src/examples/state_machine.md")]
+    #[doc = include_str!("../../library/machine/src/examples/state_machine.md")]
     struct StateMachine;
 }

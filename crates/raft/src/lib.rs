@@ -110,7 +110,7 @@
 //! `figure_8.txt`, `slow_disk.txt` and `joint.txt`. A story is a trace of a few members, printed by
 //! the code itself, with the rule behind every decision ([`Note`]).
 //!
-//! The model checker, `crates/checker`, runs this code: it visits every state that a few members
+//! The model checker, `crates/simulator/checker`, runs this code: it visits every state that a few members
 //! can reach within bounds, and finds every rule that is broken on purpose
 //! (`docs/contributors/verification.md`, `docs/contributors/faults.md`). It accesses private state
 //! through `model_checking.rs`, which exists only with the feature `model-checking`.

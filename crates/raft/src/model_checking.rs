@@ -1,6 +1,6 @@
 //! Private state of a member, for a model checker. Beyond Figure 2.
 //!
-//! This module exists only with the feature `model-checking`, which only `crates/checker` enables. A
+//! This module exists only with the feature `model-checking`, which only `crates/simulator/checker` enables. A
 //! checker needs it for two purposes. First, members that will behave alike must
 //! compare as equal: see [`Raft::normalize`], and [`Raft::rebase`] for their times. Second, a
 //! checker shows that it finds violations by breaking rules of the algorithm on purpose: see

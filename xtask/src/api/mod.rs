@@ -1,4 +1,4 @@
-//! Generates the code of `driftless-api` from its schema. The output is committed, so a build needs
+//! Generates the code of `driftless-etcd-api` from its schema. The output is committed, so a build needs
 //! neither this program nor `protoc`.
 
 /// Appends a formatted line to a `String`.
@@ -19,8 +19,8 @@ use crate::workspace::Workspace;
 use crate::{Failure, Findings};
 use schema::Schema;
 
-const SCHEMA: &str = "crates/api/api.schema";
-const FOLDER: &str = "crates/api/src/generated";
+const SCHEMA: &str = "crates/server/etcd-api/api.schema";
+const FOLDER: &str = "crates/server/etcd-api/src/generated";
 
 /// Checks that the committed code matches the schema.
 pub(crate) fn check(workspace: &Workspace) -> Result<Findings, Failure> {

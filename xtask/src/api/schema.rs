@@ -68,7 +68,7 @@ pub(super) struct Call<'a> {
     pub(super) routes: Vec<&'a str>,
 }
 
-/// The variants of `driftless_api::method::Kind` that are in use.
+/// The variants of `driftless_etcd_api::method::Kind` that are in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Streaming {
     Unary,

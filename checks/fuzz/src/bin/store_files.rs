@@ -2,15 +2,15 @@
 
 #![no_main]
 
-#[path = "../../../../crates/kv/tests/all/checksums.rs"]
+#[path = "../../../../crates/server/kv/tests/all/checksums.rs"]
 mod checksums;
-#[path = "../../../../crates/kv/tests/all/random.rs"]
+#[path = "../../../../crates/server/kv/tests/all/random.rs"]
 mod random;
-#[path = "../../../../crates/kv/tests/all/value_disk.rs"]
+#[path = "../../../../crates/server/kv/tests/all/value_disk.rs"]
 mod value_disk;
 
 use driftless_kv::Store;
-use driftless_machine::internal::{CheckpointFiles};
+use driftless_machine::internal::CheckpointFiles;
 use driftless_machine::{AppliedPosition, Batch, Snapshot, StateMachine};
 use random::Random;
 use std::sync::{Arc, LazyLock};

@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../../../crates/typed/tests/fuzz/streams.rs"]
+#[path = "../../../../crates/library/typed/tests/fuzz/streams.rs"]
 mod streams;
 
 libfuzzer_sys::fuzz_target!(

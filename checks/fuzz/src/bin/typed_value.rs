@@ -2,7 +2,7 @@
 
 #![no_main]
 
-#[path = "../../../../crates/typed/tests/fuzz/values.rs"]
+#[path = "../../../../crates/library/typed/tests/fuzz/values.rs"]
 mod values;
 
 libfuzzer_sys::fuzz_target!(

@@ -61,7 +61,7 @@ fn member(program: &Path, first: &[&str], data: &Path) -> Server {
     Server { client_url: cluster.member(1).client_url(), _cluster: cluster }
 }
 
-fn driftless_data_dir(data: &Path) -> Server {
+fn driftless_server_data(data: &Path) -> Server {
     member(&driftless(), &["serve"], data)
 }
 
@@ -164,7 +164,7 @@ async fn etcd_serves_the_data_of_a_driftless_snapshot() {
     let Some(etcd) = Etcd::find() else { return };
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
-    let old = driftless_data_dir(&path("old"));
+    let old = driftless_server_data(&path("old"));
     let mut client = connect(&old).await;
     fill(&mut client).await;
     let expected = content(&mut client).await;
@@ -231,7 +231,7 @@ async fn driftless_takes_over_the_data_of_etcd() {
     let import = |from: &str, name: &str| {
         let new = path(name);
         run(driftless(), &["import", from, "--data-dir", new.to_str().unwrap()]);
-        driftless_data_dir(&new)
+        driftless_server_data(&new)
     };
     let from_file = import(&file, "from-file");
     let mut client = log_in(&from_file).await;
@@ -306,7 +306,7 @@ async fn a_moment_in_a_continuous_backup_of_etcd_is_restored() {
             data,
         ],
     );
-    let new = driftless_data_dir(&new);
+    let new = driftless_server_data(&new);
     let restored = content(&mut log_in(&new).await).await;
     assert_eq!(restored[0], expected[0]);
     // The history begins with the snapshot.

@@ -2,8 +2,8 @@
 //! thousands of keys at one revision, and while a member of etcd fails. Afterwards, both clusters must
 //! have the same keys, revisions, history and leases.
 
-use crate::support::etcd_cluster;
 use crate::support::driftless_cluster;
+use crate::support::etcd_cluster;
 use crate::support::{Cluster, driftless, etcd, eventually, report_skipped};
 use driftless_harness::Process;
 use etcd_client::{

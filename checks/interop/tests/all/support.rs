@@ -1,6 +1,8 @@
 //! Helpers for all tests: clusters of Driftless and of etcd.
 
-pub(crate) use driftless_harness::{Cluster, TIMEOUT, eventually_async as eventually, report_skipped};
+pub(crate) use driftless_harness::{
+    Cluster, TIMEOUT, eventually_async as eventually, report_skipped,
+};
 
 use driftless_harness::command;
 use std::path::{Path, PathBuf};

@@ -10,7 +10,7 @@ use crate::time::parse_time;
 use clap::Args;
 use driftless_backup::continuous::{BackupDirectory, Moment, is_file_of_backup};
 use driftless_backup::{Backup, BackupError};
-use driftless_data_dir::value_file::{self, Values};
+use driftless_server_data::value_file::{self, Values};
 use std::path::PathBuf;
 
 /// Create the data directory of a member of a new cluster with the state of any moment

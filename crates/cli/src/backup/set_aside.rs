@@ -4,7 +4,7 @@ use crate::failure::{Context as _, Failure};
 use crate::output::print;
 use clap::Args;
 use driftless_backup::continuous::{BackupDirectory, is_file_of_backup};
-use driftless_data_dir::data_dir::Replacement;
+use driftless_server_data::data_dir::Replacement;
 use rustix::io::Errno;
 use std::fs::{self, DirBuilder, File};
 use std::io;

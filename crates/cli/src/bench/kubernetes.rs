@@ -5,10 +5,10 @@ use super::report::{latencies_json, latencies_text};
 use crate::duration;
 use crate::failure::Failure;
 use crate::output::{Table, notify, print, print_json};
-use driftless_api as pb;
-use driftless_api::client::KvClient;
 use driftless_bench::kubernetes::{ControlPlane, Outcome};
-use driftless_client::{Cluster, range_end_of_prefix};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::KvClient;
+use driftless_etcd_client::{Cluster, range_end_of_prefix};
 use serde_json::json;
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use clap::builder::RangedU64ValueParser;
 use clap::{Args, ValueEnum};
 use driftless_bench::kubernetes::ControlPlane;
 use driftless_bench::{BenchError, Load, Requests, Stage};
-use driftless_client::{Candidates, Cluster, Endpoint, Error};
+use driftless_etcd_client::{Candidates, Cluster, Endpoint, Error};
 use report::{BenchReport, Progress};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};

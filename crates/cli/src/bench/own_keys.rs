@@ -1,9 +1,9 @@
 //! The keys of one run. Their prefix is new, so the run neither overwrites nor deletes other keys.
 
 use crate::failure::{Context as _, Failure};
-use driftless_api as pb;
-use driftless_api::client::KvClient;
-use driftless_client::{Cluster, Error, range_end_of_prefix};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::KvClient;
+use driftless_etcd_client::{Cluster, Error, range_end_of_prefix};
 
 /// The prefix of all keys of benchmarks.
 pub(super) const SHARED_PREFIX: &str = "bench/";

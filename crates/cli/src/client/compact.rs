@@ -4,8 +4,8 @@ use super::Connection;
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::Args;
-use driftless_api as pb;
-use driftless_api::client::KvClient;
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::KvClient;
 use serde_json::json;
 
 /// Remove old revisions, which frees their space

@@ -4,7 +4,7 @@
 use crate::failure::{Context, Failure};
 use crate::up;
 use clap::Args;
-use driftless_client::Endpoint;
+use driftless_etcd_client::Endpoint;
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;

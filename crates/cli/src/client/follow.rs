@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::output::{print_notice, try_print};
 use clap::Args;
 use driftless_backup::{FollowEvent, Switch};
-use driftless_client::{Cluster, Endpoint};
+use driftless_etcd_client::{Cluster, Endpoint};
 use serde_json::json;
 use std::io;
 use std::path::PathBuf;

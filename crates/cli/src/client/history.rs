@@ -9,10 +9,10 @@ use crate::failure::Failure;
 use crate::output::{notify, print_each, print_json_lines};
 use crate::time::format_time;
 use clap::Args;
-use driftless_api as pb;
-use driftless_api::client::MaintenanceClient;
 use driftless_backup::continuous::{BackupDirectory, Recorded};
-use driftless_client::{Cluster, Revisions, RevisionsError};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::MaintenanceClient;
+use driftless_etcd_client::{Cluster, Revisions, RevisionsError};
 use std::path::{Path, PathBuf};
 
 /// Print the past changes of a key, or of a range of keys

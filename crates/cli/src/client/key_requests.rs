@@ -4,8 +4,8 @@ use super::leases::parse_lease_id;
 use crate::failure::Failure;
 use bytes::Bytes;
 use clap::{Args, ValueEnum};
-use driftless_api as pb;
-use driftless_client::range_end_of_prefix;
+use driftless_etcd_api as pb;
+use driftless_etcd_client::range_end_of_prefix;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt as _;
 

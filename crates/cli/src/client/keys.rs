@@ -11,8 +11,8 @@ use crate::failure::{Context, Failure};
 use crate::output::{notify, print_json};
 use bytes::Bytes;
 use clap::Args;
-use driftless_api::RangeResponse;
-use driftless_api::client::KvClient;
+use driftless_etcd_api::RangeResponse;
+use driftless_etcd_api::client::KvClient;
 use std::io::{IsTerminal as _, Read as _};
 use std::time::Duration;
 

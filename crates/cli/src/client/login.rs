@@ -3,7 +3,7 @@
 use super::tls::variable;
 use crate::failure::{Context as _, Failure};
 use clap::Args;
-use driftless_client::Connector;
+use driftless_etcd_client::Connector;
 use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
 use std::io::{self, IsTerminal as _, Write as _};
 

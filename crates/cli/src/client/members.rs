@@ -7,10 +7,10 @@ use super::inspect::{MembersArguments, member_json, member_list, members};
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::{Args, Subcommand};
-use driftless_api as pb;
-use driftless_api::client::{ClusterClient, MaintenanceClient, StateClient};
-use driftless_api::escape::escape_controls;
-use driftless_client::{Cluster, Endpoint, Error};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::{ClusterClient, MaintenanceClient, StateClient};
+use driftless_etcd_api::escape::escape_controls;
+use driftless_etcd_client::{Cluster, Endpoint, Error};
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -406,7 +406,7 @@ fn all_json(members: &[pb::Member]) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::{find_in, initial_cluster};
-    use driftless_api::Member;
+    use driftless_etcd_api::Member;
 
     fn member(id: u64, name: &str) -> Member {
         let peer_urls = vec![format!("http://h:{id}")];

@@ -31,7 +31,7 @@ pub(crate) use tls::variable;
 use crate::duration;
 use crate::failure::{Context, Failure};
 use clap::{Args, Subcommand};
-use driftless_client::{Cluster, Endpoint};
+use driftless_etcd_client::{Cluster, Endpoint};
 use std::time::Duration;
 
 /// The client commands.

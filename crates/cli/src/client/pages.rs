@@ -2,10 +2,10 @@
 
 use super::key_requests::KeyRange;
 use bytes::Bytes;
-use driftless_api as pb;
-use driftless_api::client::KvClient;
 use driftless_backup::Backup;
-use driftless_client::{Cluster, Error};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::KvClient;
+use driftless_etcd_client::{Cluster, Error};
 use std::collections::VecDeque;
 
 /// The size that a page should have. A request can only limit the number of keys, so the last page predicts it.

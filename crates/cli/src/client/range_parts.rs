@@ -1,9 +1,9 @@
 //! Reads the response to `get` in parts, so that a range of any size needs little memory.
 
 use crate::failure::Failure;
-use driftless_api as pb;
-use driftless_api::client::KvClient;
-use driftless_client::{Cluster, describe, is_unanswered};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::KvClient;
+use driftless_etcd_client::{Cluster, describe, is_unanswered};
 use std::time::Duration;
 use tonic::{Status, Streaming};
 

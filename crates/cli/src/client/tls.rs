@@ -2,7 +2,7 @@
 
 use crate::failure::{Context as _, Failure};
 use clap::Args;
-use driftless_client::Connector;
+use driftless_etcd_client::Connector;
 use driftless_tls::{IdentityFiles, TlsOptions};
 use std::path::PathBuf;
 

@@ -7,8 +7,8 @@ use super::txn_input::{Operation, Transaction};
 use crate::failure::Failure;
 use crate::output::{print, print_json};
 use clap::Args;
-use driftless_api::client::KvClient;
-use driftless_api::response_op::Response;
+use driftless_etcd_api::client::KvClient;
+use driftless_etcd_api::response_op::Response;
 use serde_json::json;
 use std::io::IsTerminal as _;
 

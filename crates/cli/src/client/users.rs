@@ -6,10 +6,10 @@ use super::login::read_password;
 use crate::failure::Failure;
 use crate::output::{insert_bytes, join_lines, print, print_json, readable};
 use clap::{Args, Subcommand, ValueEnum};
-use driftless_api as pb;
-use driftless_api::client::{AuthClient, ClientChannel};
-use driftless_api::escape::escape_controls;
-use driftless_client::Cluster;
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::{AuthClient, ClientChannel};
+use driftless_etcd_api::escape::escape_controls;
+use driftless_etcd_client::Cluster;
 use serde_json::{Map, Value, json};
 use tonic::{Response, Status};
 

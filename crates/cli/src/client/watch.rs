@@ -7,8 +7,8 @@ use crate::failure::Failure;
 use crate::output::{print, print_json};
 use crate::write_out::is_simple;
 use clap::Args;
-use driftless_api as pb;
-use driftless_client::{Revisions, RevisionsError};
+use driftless_etcd_api as pb;
+use driftless_etcd_client::{Revisions, RevisionsError};
 
 /// Print each change of a key, or of a range of keys
 #[derive(Args)]

@@ -10,11 +10,11 @@ use clap::Args;
 use driftless::internal::RealDisk;
 use driftless_backup::RestoreTarget;
 use driftless_backup::{Backup, BackupError, LoadOptions, NewCluster};
-use driftless_data_dir::data_dir::{
+use driftless_server_data::data_dir::{
     DataDir, Inventory, Outcome, PendingRenewal, Refusal, Replacement,
 };
-use driftless_data_dir::stopped::StoppedMember;
-use driftless_data_dir::value_file::{self, Values};
+use driftless_server_data::stopped::StoppedMember;
+use driftless_server_data::value_file::{self, Values};
 use serde_json::{Value, json};
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};

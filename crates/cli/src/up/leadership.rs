@@ -1,8 +1,8 @@
 //! Determines the leader from the members' answers.
 
 use super::event::{KnownLeader, MemberEvent};
-use driftless_api as pb;
-use driftless_api::client::MaintenanceClient;
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::MaintenanceClient;
 use driftless_torture::process::{LocalMember, ParentLogin};
 use std::collections::BTreeMap;
 use std::time::Duration;

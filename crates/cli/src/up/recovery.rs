@@ -7,9 +7,9 @@
 
 use crate::failure::{Context, Failure};
 use driftless::internal::RealDisk;
-use driftless_api as pb;
-use driftless_api::client::{ClientChannel, ClusterClient, MaintenanceClient};
-use driftless_client::accepts_connections;
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::{ClientChannel, ClusterClient, MaintenanceClient};
+use driftless_etcd_client::accepts_connections;
 use driftless_torture::process::{Launcher, LocalMember};
 use std::convert::Infallible;
 use std::os::unix::fs::MetadataExt as _;
@@ -203,7 +203,7 @@ async fn ensure_local_leader(launcher: &Launcher, at: usize, members: &[pb::Memb
 
 /// A connection with the rights of the parent process, unless the member was started elsewhere.
 async fn connect(launcher: &Launcher, endpoint: &str) -> Option<ClientChannel> {
-    let channel = driftless_client::connect(&endpoint.parse().ok()?, CALL_TIMEOUT).await;
+    let channel = driftless_etcd_client::connect(&endpoint.parse().ok()?, CALL_TIMEOUT).await;
     Some(launcher.login.on(channel.ok()?))
 }
 
@@ -297,7 +297,7 @@ async fn members_known_by(launcher: &Launcher, endpoint: &str) -> Option<Vec<pb:
 #[cfg(test)]
 mod tests {
     use super::{is_same_member, may_be_member};
-    use driftless_api as pb;
+    use driftless_etcd_api as pb;
     use driftless_torture::process::LocalMember;
 
     #[test]

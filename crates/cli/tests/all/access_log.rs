@@ -2,10 +2,10 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::eventually;
-use driftless_api::client::{
+use driftless_etcd_api::client::{
     AuthClient, ClientChannel, KvClient, LeaseClient, Login, MaintenanceClient, WatchClient,
 };
-use driftless_api::{self as pb, watch_request::RequestUnion};
+use driftless_etcd_api::{self as pb, watch_request::RequestUnion};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};

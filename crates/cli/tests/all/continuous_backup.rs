@@ -4,12 +4,12 @@ use crate::common::cluster::Cluster;
 use crate::common::{
     DRIFTLESS, Process, command, driftless, eventually, failed, signal, succeeded,
 };
-use driftless_api as pb;
-use driftless_api::client::{KvClient, LeaseClient, MaintenanceClient};
-use driftless_api::request_op::Request;
 use driftless_backup::continuous::BackupDirectory;
-use driftless_data_dir::value_file;
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::{KvClient, LeaseClient, MaintenanceClient};
+use driftless_etcd_api::request_op::Request;
 use driftless_kv::RangeRequest;
+use driftless_server_data::value_file;
 use fastrand::Rng;
 use rustix::process::Signal;
 use serde_json::Value;

@@ -3,7 +3,7 @@
 //! and both must answer alike.
 
 use crate::common::{DRIFTLESS, Process, command, eventually, get, has_etcd};
-use driftless_api::{self as pb, client};
+use driftless_etcd_api::{self as pb, client};
 use driftless_harness::{Cluster, with_stretched_times_async};
 use std::process::Command;
 use tonic::transport::Channel;

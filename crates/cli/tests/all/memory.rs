@@ -2,7 +2,7 @@
 
 use crate::common::{DRIFTLESS, Process, command, metric};
 use bytes::{Buf as _, Bytes, BytesMut};
-use driftless_api as pb;
+use driftless_etcd_api as pb;
 use driftless_harness::Cluster;
 use driftless_server::grpc::encode;
 use h2::client::{ResponseFuture, SendRequest};

@@ -6,7 +6,7 @@
 use crate::common::cluster::Cluster;
 use crate::common::{Client, eventually, failed, get, signal};
 use bytes::Bytes;
-use driftless_api as pb;
+use driftless_etcd_api as pb;
 use driftless_server::grpc::{Kind, METHODS, Method};
 use prost::Message as _;
 use rustix::process::Signal;

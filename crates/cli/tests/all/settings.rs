@@ -2,7 +2,7 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::{DRIFTLESS, command, driftless, eventually, failed, succeeded};
-use driftless_data_dir::member_id;
+use driftless_server_data::member_id;
 
 #[test]
 fn a_client_command_warns_about_a_misspelled_variable() {

@@ -2,8 +2,8 @@
 
 use crate::common::cluster::Cluster;
 use crate::common::{Process, command, eventually, metric, report_skipped, signal};
-use driftless_api::client::{AuthClient, ClientChannel, KvClient, Login};
-use driftless_api::{self as pb, request_op::Request};
+use driftless_etcd_api::client::{AuthClient, ClientChannel, KvClient, Login};
+use driftless_etcd_api::{self as pb, request_op::Request};
 use prost::Message as _;
 use rustix::process::Signal;
 use std::io::{Read as _, Write as _};

@@ -14,7 +14,7 @@ use tonic_prost::prost::Message;
 const NO_USER: &str = "etcdserver: user name is empty";
 
 /// The source with the list of all methods.
-const METHODS: &str = include_str!("../../../../../crates/api/src/generated/method.rs");
+const METHODS: &str = include_str!("../../../../../crates/server/etcd-api/src/generated/method.rs");
 
 /// How to make a call.
 #[derive(Clone, Copy)]

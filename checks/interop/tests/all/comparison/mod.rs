@@ -19,8 +19,8 @@ mod range_stream;
 mod roles;
 mod watches;
 
-use crate::support::etcd_cluster;
 use crate::support::driftless_cluster;
+use crate::support::etcd_cluster;
 use crate::support::{Cluster, etcd, report_skipped};
 use calls::{Answer, Call, Member};
 use differences::{Version, accept, parse_version};

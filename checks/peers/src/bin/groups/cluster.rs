@@ -104,7 +104,8 @@ impl Cluster {
     /// The share of a core that each host uses during this time.
     pub(crate) fn cpu_shares(&self, milliseconds: u64) -> Vec<f64> {
         let used = || {
-            self.processes().map(|host| ThreadTimes::of([host]).total().as_nanos() as u64)
+            self.processes()
+                .map(|host| ThreadTimes::of([host]).total().as_nanos() as u64)
                 .collect::<Vec<_>>()
         };
         let before = used();

@@ -183,6 +183,7 @@ fn wait_for_leaders(cluster: &mut Cluster<'_>, groups: u64, holds: impl Fn(u64) 
     eventually("the leaders are elected", || {
         std::thread::sleep(std::time::Duration::from_millis(100));
         let leads = |host: &mut Process| host.ask(&format!("leads {groups}")).parse::<u64>().ok();
-        holds((1..=2).map(|id| leads(cluster.hosts.process(id))).sum::<Option<u64>>()?).then_some(())
+        holds((1..=2).map(|id| leads(cluster.hosts.process(id))).sum::<Option<u64>>()?)
+            .then_some(())
     });
 }

@@ -45,7 +45,8 @@ impl Cluster {
             let statuses = self.statuses()?;
             let leader = statuses[0].leader;
             if leader != 0 && statuses.iter().all(|status| status.leader == leader) {
-                let mut addresses: Vec<String> = self.0.clients().split(',').map(String::from).collect();
+                let mut addresses: Vec<String> =
+                    self.0.clients().split(',').map(String::from).collect();
                 addresses.rotate_left(leader as usize - 1);
                 return Ok(addresses);
             }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use clap::Args;
-use driftless_api as pb;
+use driftless_etcd_api as pb;
 
 /// The changes that are allowed besides the creation of missing keys.
 #[derive(Args, Clone, Copy)]

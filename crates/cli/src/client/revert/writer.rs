@@ -6,9 +6,9 @@ use super::tally::Tally;
 use crate::client::key_output::shown;
 use crate::failure::Failure;
 use crate::output::notify;
-use driftless_api as pb;
-use driftless_api::client::KvClient;
-use driftless_client::{Cluster, Error};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::KvClient;
+use driftless_etcd_client::{Cluster, Error};
 use tonic::Code;
 
 const SHOWN_KEY_BYTES: usize = 200;

@@ -1,7 +1,7 @@
 //! The answer of one member to `driftless status`.
 
-use driftless_api as pb;
 use driftless_diagnosis::{Contact, StatusReport};
+use driftless_etcd_api as pb;
 
 /// The answer of one member.
 pub(super) struct Answer {

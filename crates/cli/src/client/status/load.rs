@@ -1,8 +1,8 @@
 //! The heaviest clients and key prefixes, as `status` shows them.
 
 use crate::output::{Table, human_bytes, readable};
-use driftless_api as pb;
 use driftless_diagnosis::SHARES_MAX;
+use driftless_etcd_api as pb;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! Finds out what each member runs, from its client port and from the reports of the others.
 
 use super::answer::{Answer, Reported};
-use driftless_client::{Connector, Endpoint};
 use driftless_diagnosis::{Contact, Program, Programs, StatusReport};
+use driftless_etcd_client::{Connector, Endpoint};
 use std::time::Duration;
 use tokio::time::timeout;
 

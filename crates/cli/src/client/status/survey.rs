@@ -9,10 +9,10 @@ use crate::client::Connection;
 use crate::client::inspect::{is_witness, member_list};
 use crate::failure::Failure;
 use crate::output::readable;
-use driftless_api as pb;
-use driftless_api::client::{LoadClient, MaintenanceClient};
-use driftless_client::{Cluster, Connector, Endpoint, accepts_connections, describe};
 use driftless_diagnosis::{Contact, Facts, Log, Member, Program, Programs, Share, StatusReport};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::client::{LoadClient, MaintenanceClient};
+use driftless_etcd_client::{Cluster, Connector, Endpoint, accepts_connections, describe};
 use std::cmp::Reverse;
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -344,7 +344,7 @@ async fn read_page(caller: &Caller, answer: &mut Answer) -> Option<Endpoint> {
             Err(error) => {
                 let is_refused = error.kind() == ErrorKind::ConnectionRefused;
                 answer.contact = if is_refused { Contact::Refused } else { Contact::Failed };
-                answer.status = Err(driftless_client::root_cause(&error));
+                answer.status = Err(driftless_etcd_client::root_cause(&error));
             }
         }
     }

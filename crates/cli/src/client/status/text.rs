@@ -5,9 +5,9 @@ use super::load::Load;
 use super::{apart, role};
 use crate::failure::Failure;
 use crate::output::{Table, human_bytes, print, print_bytes};
-use driftless_api as pb;
-use driftless_api::escape::escape_controls;
 use driftless_diagnosis::{Contact, MANUAL, Member, State, Verdict, duration};
+use driftless_etcd_api as pb;
+use driftless_etcd_api::escape::escape_controls;
 use std::io::IsTerminal as _;
 
 const COLUMNS: usize = 80;

@@ -6,7 +6,7 @@ use super::{damage, for_seeds};
 use crate::common::{Process, driftless, eventually, failed, is_alive, signal, succeeded};
 use driftless_backup::Backup;
 use driftless_backup::continuous::BackupDirectory;
-use driftless_data_dir::value_file;
+use driftless_server_data::value_file;
 use fastrand::Rng;
 use rustix::process::Signal;
 use std::fs;
