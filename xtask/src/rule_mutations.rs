@@ -15,7 +15,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// The packages in the copy: those that cite rules or have mutations, and the packages that their tests need.
-const COPIED: [&str; 13] = [
+const COPIED: [&str; 17] = [
     "crates/raft",
     "crates/library/codec",
     "crates/library/machine",
@@ -27,6 +27,10 @@ const COPIED: [&str; 13] = [
     "crates/library/tls",
     "crates/development/harness",
     "crates/driftless",
+    "crates/server/kv",
+    "crates/simulator/checker",
+    "crates/simulator/play",
+    WORKLOAD,
     SQLITE,
     SIMULATOR,
 ];
@@ -35,6 +39,8 @@ const COPIED: [&str; 13] = [
 const SIMULATOR: &str = "crates/sim";
 /// Its mutations are tested in the simulator too.
 const SQLITE: &str = "crates/sqlite";
+/// It runs the store in the simulator.
+const WORKLOAD: &str = "crates/simulator/workload";
 
 /// The maximum time of a test. A test that hangs does not count as failed.
 const TEST_SECONDS_MAX: u64 = 180;
@@ -186,7 +192,8 @@ impl Copy {
     }
 
     pub(crate) fn test(&self, test: &NamedTest<'_>) -> Result<Verdict, Failure> {
-        let opt_level = if [SIMULATOR, SQLITE].contains(&test.folder) { "2" } else { "0" };
+        let opt_level =
+            if [SIMULATOR, SQLITE, WORKLOAD].contains(&test.folder) { "2" } else { "0" };
         let built = Command::new(std::env::var("CARGO").unwrap_or("cargo".to_owned()))
             .args(["test", "--quiet", "--no-run", "--message-format=json-render-diagnostics"])
             .args(["--package", test.package])
