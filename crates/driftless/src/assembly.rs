@@ -35,7 +35,7 @@ pub(crate) type Stored = (Identity, Recovered, BTreeMap<NodeId, KnownPeer>);
 /// A member that is ready to run.
 pub(crate) struct Assembled<M: StateMachine> {
     /// Runs the member.
-    pub(crate) consensus: Consensus<Node>,
+    pub(crate) consensus: Consensus,
     /// The node's interface for the application.
     pub(crate) handle: Handle<M>,
     /// Notifies the handles when the member has ended, and of the reason.

@@ -6,7 +6,6 @@ use crate::handle::Handle;
 use crate::links::{LinkContext, accept};
 use crate::net::listen::PeerListener;
 use crate::storage::release::LockRelease;
-use driftless_node::Node;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use std::future::poll_fn;
@@ -85,7 +84,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Runs the node until it stops, then waits until its port and its directory are free, unless
 /// it failed and its disk does not respond.
 pub(crate) async fn run(
-    consensus: Consensus<Node>,
+    consensus: Consensus,
     links: Arc<LinkContext>,
     listener: PeerListener,
     directory: LockRelease,

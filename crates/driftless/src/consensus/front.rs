@@ -2,13 +2,13 @@
 
 use crate::clock::Reading;
 use crate::consensus::application::Application;
-use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::report_logger::log_leadership;
 use crate::consensus::snapshot_demands::SnapshotDemands;
 use crate::consensus::views::{StatusPublishers, publish_change};
 use crate::inbox::answers::{Answers, Clients};
 use crate::inbox::{ApplicationInbox, Request, RequestHandler};
 use crate::metrics::{Counters, add};
+use driftless_node::Node;
 use driftless_node::raft::{GroupId, Time};
 use driftless_node::{Action, Answer, ClientRequest, RequestError, RequestToken, SnapshotDone};
 use slab::Slab;
@@ -75,12 +75,7 @@ impl Front {
 
     /// Executes an answer, a request to the application, or a notification.
     #[inline]
-    pub(crate) fn execute(
-        &mut self,
-        action: Action,
-        node: Option<&impl DrivenNode>,
-        answers: &mut Answers,
-    ) {
+    pub(crate) fn execute(&mut self, action: Action, node: Option<&Node>, answers: &mut Answers) {
         match (action, node) {
             (Action::Answer { token, answer }, _) => {
                 let waiting = self.clients.try_remove(token.0 as usize);
@@ -100,7 +95,7 @@ impl Front {
                 publish_change(&self.publishers.members, node.members());
             }
             (Action::ReachedChanged, Some(node)) => {
-                _ = self.publishers.reached.send_replace(node.reached());
+                _ = self.publishers.reached.send_replace(node.reached().clone());
             }
             (Action::MembersChanged | Action::ReachedChanged, None) => {}
             _ => unreachable!("the thread executes all other actions"),
@@ -123,7 +118,7 @@ impl Front {
     }
 
     /// Publishes the status. Watchers are notified only of changes of role, term and leader.
-    pub(crate) fn publish(&mut self, node: &impl DrivenNode, now: Time) {
+    pub(crate) fn publish(&mut self, node: &Node, now: Time) {
         let status = node.status();
         let newest_snapshot = status.snapshot;
         if node.reads_by_lease() > 0 {
@@ -141,10 +136,8 @@ impl Front {
         });
         self.snapshot_demands.answer(newest_snapshot);
         self.publishers.full_disks.set(&node.full_disks(now));
-        if let Some(comparison) = node.comparison() {
-            self.publishers.comparison.set(comparison);
-        }
-        self.publishers.versions.set(&node.versions());
+        self.publishers.comparison.set(node.comparison());
+        self.publishers.versions.set(&node.version_status());
         self.publishers.readmissions.set(&node.readmissions());
     }
 

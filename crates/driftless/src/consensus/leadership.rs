@@ -1,5 +1,6 @@
 //! The progress of the followers, which a member publishes while it leads.
 
+use driftless_node::Node;
 use driftless_node::raft::{Index, NodeId, Term};
 
 /// Another member, as its leader knows it.
@@ -23,4 +24,14 @@ pub(crate) struct Leadership {
     pub(crate) followers: Vec<Follower>,
     /// The voters to which it would hand over, the best first.
     pub(crate) successors: Vec<NodeId>,
+}
+
+/// The other members, if this one leads.
+pub(super) fn followers_of(node: &Node) -> impl Iterator<Item = Follower> {
+    node.raft().followers().map(|(id, progress)| Follower {
+        id,
+        match_index: progress.match_index(),
+        lag: node.raft().last().index.0.saturating_sub(progress.match_index().0),
+        is_connected: node.reached().contains_key(&id),
+    })
 }

@@ -7,7 +7,6 @@
 mod application;
 mod apply_thread;
 pub(crate) mod deadline_timer;
-pub(crate) mod driven_node;
 pub(crate) mod front;
 pub(crate) mod leadership;
 mod machine_place;
@@ -16,10 +15,10 @@ pub(crate) mod snapshot_demands;
 pub(crate) mod views;
 pub(crate) mod wait_history;
 
+use crate::aborting;
 use crate::clock::{Clock, Reading};
-use crate::consensus::apply_thread::ApplyThread;
+use crate::consensus::apply_thread::{ApplyThread, ApplyWork};
 use crate::consensus::deadline_timer::DeadlineTimer;
-use crate::consensus::driven_node::DrivenNode;
 use crate::consensus::front::Front;
 use crate::consensus::machine_place::MachinePlace;
 use crate::consensus::report_logger::{ReportLogger, log_pause};
@@ -33,6 +32,7 @@ use crate::links::Dialler;
 use crate::metrics::{Counters, add};
 use crate::storage::log_worker::LogWorker;
 use crate::storage::snapshot_thread::{SnapshotThread, SnapshotWork};
+use driftless_node::Node;
 use driftless_node::raft::{Moment, Time};
 use driftless_node::{
     Action, ApplyJob, Event, LinkId, LogDone, LogJob, Report, SnapshotDone, SnapshotJob, StopReason,
@@ -42,7 +42,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 use tokio::time::timeout;
 
 /// How long a failed node waits for its disk before it reports the failure.
@@ -52,8 +52,8 @@ pub(crate) const FAILED_DISK_TIMEOUT: Duration = Duration::from_secs(10);
 const APPLY_TIME_MAX: Duration = Duration::from_millis(2);
 
 /// The state of a consensus thread.
-pub(crate) struct Consensus<N> {
-    node: N,
+pub(crate) struct Consensus {
+    node: Node,
     machine: MachinePlace,
     inbox: Arc<Inbox>,
     log: LogWorker,
@@ -91,10 +91,10 @@ enum Turn {
     Stop(Ended),
 }
 
-impl<N: DrivenNode> Consensus<N> {
+impl Consensus {
     #[expect(clippy::too_many_arguments, reason = "one owner of everything, made in one place")]
     pub(crate) fn new(
-        node: N,
+        node: Node,
         machine: Box<dyn Machine>,
         inbox: Arc<Inbox>,
         log: impl Into<LogWorker>,
@@ -248,8 +248,8 @@ impl<N: DrivenNode> Consensus<N> {
         };
 
         self.counters.timer_delay_us.add(now.since(deadline));
-        if let Some(due) = self.node.next_heartbeat().filter(|due| *due <= now) {
-            self.counters.heartbeat_began(now.since(due), self.node.followers().count());
+        if let Some(due) = self.node.raft().next_heartbeat().filter(|due| *due <= now) {
+            self.counters.heartbeat_began(now.since(due), self.node.raft().followers().count());
         }
         self.handle_event(now, Event::Wake);
     }
@@ -383,6 +383,7 @@ impl<N: DrivenNode> Consensus<N> {
         self.log_done = log_done;
 
         let moment = self.moment(now);
+        self.node.set_wall_clock(UNIX_EPOCH.elapsed().unwrap_or_default());
         self.node.flush(moment, &mut self.actions);
         let machine = &mut self.machine;
         if machine.here.is_some()
@@ -493,10 +494,19 @@ impl<N: DrivenNode> Consensus<N> {
             let warn = |error| log::warn!("cannot start a thread for long batches: {error}");
             self.machine.apply_thread = started.map_err(warn).ok();
         }
-        if let Err(work) = self.machine.submit(self.node.detach(job)) {
+        if let Err(work) = self.machine.submit(self.detach(job)) {
             let outcome = work(self.machine.machine());
             self.handle_event(self.clock.now(), Event::Applied(outcome));
         }
+    }
+
+    /// Prepares a batch for another thread.
+    fn detach(&self, job: Box<ApplyJob>) -> ApplyWork {
+        if cfg!(panic = "abort") {
+            let entries = self.node.entries_of_batch();
+            return Box::new(|machine| aborting::naming_entry(entries, || job.run(machine)));
+        }
+        Box::new(|machine| job.run(machine))
     }
 
     fn publish(&mut self) {

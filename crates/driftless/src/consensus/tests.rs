@@ -1,156 +1,25 @@
-//! The consensus thread's event loop, with a scripted node.
+//! The consensus thread's event loop, with a member whose disk waits for the test.
 
 use super::*;
-use crate::consensus::views::views;
+use crate::LocalCluster;
+use crate::assembly::{Assembled, Assembly};
+use crate::cluster_id::GROUP;
 use crate::error::NodeFailure;
-use crate::handle::{Handle, Shared};
+use crate::handle::{Applied, Handle};
 use crate::links::LocalNetwork;
 use crate::storage::log_thread::{LogThread, LogWork};
 use crate::storage::open_snapshots;
 use crate::storage::release::LockRelease;
 use bytes::Bytes;
+use driftless_node::log::Identity;
 use driftless_node::log::memory::MemoryDisk;
-use driftless_node::log::{Record, Room, SnapshotMeta};
 use driftless_node::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
-use driftless_node::raft::{
-    GroupId, HardState, Index, Membership, NodeId, Position, Role, Term, Ticket,
-};
-use driftless_node::{Answer, ClientRequest, RequestError, RequestToken};
-use driftless_node::{ApplyJob, LogDone, Members, Status, VersionStatus};
-use std::sync::atomic::{AtomicU64, Ordering};
+use driftless_node::raft::{Membership, NodeId};
+use driftless_node::{MemoryLog, RequestError};
+use tokio::sync::Mutex;
+use tokio::task::{JoinHandle, yield_now};
 
-/// A single-member cluster without Raft: a proposal is logged, then applied, then answered.
-/// Some commands control the node itself. It claims to confirm reads while it has a deadline.
-#[derive(Default)]
-struct ScriptedNode {
-    queued: Vec<(RequestToken, Bytes)>,
-    logging: VecDeque<(RequestToken, Bytes)>,
-    applying: Vec<RequestToken>,
-    ready: VecDeque<(RequestToken, Bytes)>,
-    wake_at: Option<Time>,
-    woken: Arc<AtomicU64>,
-    next: u64,
-}
-
-impl DrivenNode for ScriptedNode {
-    fn handle(&mut self, moment: Moment, event: Event, actions: &mut Vec<Action>) {
-        match event {
-            Event::Client(ClientRequest::Propose { token, command, deadline }) => {
-                match &command[..] {
-                    b"stop" => actions.push(Action::Stop(StopReason::LogFailed("scripted".into()))),
-                    b"panic" => panic!("scripted"),
-                    b"load" => {
-                        actions.push(Action::Snapshot(SnapshotJob::Load { meta: snapshot() }));
-                        self.ready.push_back((token, command));
-                    }
-                    b"wake" => {
-                        self.wake_at = Some(deadline);
-                        assert!(moment.now < deadline);
-                        self.ready.push_back((token, command));
-                    }
-                    _ => self.queued.push((token, command)),
-                }
-            }
-            Event::Client(ClientRequest::Read { token, .. }) => {
-                actions.push(Action::Answer { token, answer: Answer::ReadReady });
-            }
-            Event::Log(LogDone::Appended { ticket, .. }) => {
-                assert_eq!(ticket.0, self.next);
-                self.ready.append(&mut self.logging);
-            }
-            Event::Applied(outcome) => {
-                for (token, reply) in self.applying.drain(..).zip(outcome.replies.bytes) {
-                    let position = Position::new(1, 1);
-                    let answer = Answer::Applied { position, reply };
-                    actions.push(Action::Answer { token, answer });
-                }
-            }
-            Event::Snapshot(SnapshotDone::Loaded { result, .. }) => {
-                assert!(result.is_ok());
-            }
-            Event::Wake => {
-                assert!(self.wake_at.take().is_some_and(|at| at <= moment.now));
-                self.woken.fetch_add(1, Ordering::Relaxed);
-            }
-            _ => panic!("unexpected"),
-        }
-        let loading = actions.iter().any(|action| matches!(action, Action::Snapshot(_)));
-        if self.wake_at.is_none() && !loading && self.applying.is_empty() && !self.ready.is_empty()
-        {
-            let commands = self.ready.iter().map(|(_, command)| command.clone()).collect();
-            self.applying.extend(self.ready.drain(..).map(|(token, _)| token));
-            actions.push(Action::Apply(Box::new(ApplyJob::new(commands))));
-        }
-    }
-
-    fn flush(&mut self, _: Moment, actions: &mut Vec<Action>) {
-        if self.queued.is_empty() || !self.logging.is_empty() {
-            return;
-        }
-        self.logging.extend(self.queued.drain(..));
-        self.next += 1;
-        let record = Record {
-            group: GroupId(1),
-            hard_state: HardState::default(),
-            truncate_from: None,
-            snapshot: None,
-            entries: Vec::new().into(),
-        };
-        actions.push(Action::Log(LogJob::Append { ticket: Ticket(self.next), record }));
-    }
-
-    fn deadline(&self) -> Option<Time> {
-        self.wake_at
-    }
-
-    fn status(&self) -> Status {
-        status()
-    }
-
-    fn is_confirming_reads(&self) -> bool {
-        self.wake_at.is_some()
-    }
-
-    fn versions(&self) -> VersionStatus {
-        VersionStatus::default()
-    }
-
-    fn members(&self) -> Members {
-        Members::default()
-    }
-
-    fn reached(&self) -> BTreeMap<NodeId, Time> {
-        BTreeMap::new()
-    }
-
-    fn reads_by_lease(&self) -> u64 {
-        0
-    }
-}
-
-fn snapshot() -> SnapshotMeta {
-    SnapshotMeta { last: Position::new(1, 1), membership: Membership::of([NodeId(1)]) }
-}
-
-fn status() -> Status {
-    Status {
-        node_id: NodeId(1),
-        role: Role::Leader,
-        term: Term(1),
-        leader: Some(NodeId(1)),
-        first_index: Index(1),
-        last: Position::ZERO,
-        commit_index: Index(0),
-        durable_index: Index(0),
-        applied_index: Index(0),
-        snapshot: None,
-        low_space: false,
-        is_witness: false,
-        has_lost_vote: false,
-    }
-}
-
-/// The reply is the command and the number of earlier ones.
+/// The reply is the number of the command, and the command.
 #[derive(Default)]
 struct Echo(u64);
 
@@ -163,6 +32,7 @@ impl StateMachine for Echo {
 
     fn apply(&mut self, batch: &Batch<'_>) -> Vec<Bytes> {
         let reply = |command: &Bytes| {
+            assert_ne!(command, "panic");
             self.0 += 1;
             format!("{} {}", self.0, String::from_utf8_lossy(command)).into()
         };
@@ -172,7 +42,7 @@ impl StateMachine for Echo {
     fn reader(&self) {}
 
     fn snapshot(&mut self) -> Box<dyn Snapshot> {
-        unreachable!("no test takes a snapshot")
+        Box::new(std::io::Cursor::new(Vec::new()))
     }
 
     fn restore(&mut self, _: &mut dyn std::io::Read) -> Result<(), RestoreError> {
@@ -181,18 +51,16 @@ impl StateMachine for Echo {
     }
 }
 
-/// A disk on which each batch waits until the test releases it.
-struct SlowLog(std::sync::mpsc::Receiver<()>);
+/// The log waits while the test has this lock, and fails once it contains an error.
+type Disk = Arc<Mutex<Option<&'static str>>>;
+
+struct SlowLog(MemoryLog, Disk);
 
 impl LogWork for SlowLog {
     fn run(&mut self, jobs: &mut VecDeque<LogJob>, done: &mut Vec<LogDone>) -> Option<Duration> {
-        if self.0.recv().is_err() {
-            jobs.clear();
-            return None;
-        }
+        let error = *self.1.blocking_lock();
         for job in jobs.drain(..) {
-            let LogJob::Append { ticket, .. } = job else { panic!("unexpected") };
-            done.push(LogDone::Appended { ticket, room: Room::default() });
+            done.push(error.map_or_else(|| self.0.run(job), |why| LogDone::Failed(why.into())));
         }
         None
     }
@@ -202,193 +70,178 @@ impl LogWork for SlowLog {
     }
 }
 
-struct TestNode {
-    handle: Handle<Echo>,
-    disk: std::sync::mpsc::Sender<()>,
-    woken: Arc<AtomicU64>,
-}
-
-fn start(client_bytes_max: usize) -> TestNode {
+/// Starts the only member of a cluster on the runtime of the test, and lets it apply a first command.
+async fn start(pending_bytes_max: usize) -> (Handle<Echo>, Disk) {
     driftless_harness::limit_test_time();
-    let inbox = Arc::new(Inbox::new(client_bytes_max));
-    let counters = Arc::<Counters>::default();
-    let clock = Clock::start();
-    let (disk, slow) = std::sync::mpsc::channel();
-    let log = LogThread::start("log".into(), SlowLog(slow), inbox.clone(), counters.clone());
-    let mut files = open_snapshots(MemoryDisk::new()).unwrap();
-    files.save_snapshot(&snapshot(), b"", 1, &mut std::io::Cursor::new(Vec::new())).unwrap();
-    let snapshots =
-        SnapshotThread::start("snapshots".into(), LockRelease::new().hold(files), inbox.clone());
-    let (ended_out, ended_in) = tokio::sync::watch::channel(None);
-    let scripted = ScriptedNode::default();
-    let woken = scripted.woken.clone();
-    let (publishers, views) = views(&scripted);
-    let node = Consensus::new(
-        scripted,
-        Box::new(Echo::default()),
-        inbox.clone(),
-        log.unwrap(),
-        snapshots.unwrap(),
-        clock,
-        fastrand::Rng::with_seed(1),
-        counters.clone(),
-        publishers,
-        Dialler::local(LocalNetwork::new().dialler(NodeId(1), inbox.clone())),
-    );
+    let id = NodeId(1);
+    let mut options = LocalCluster::<Echo>::options(id);
+    options.pending_bytes_max = pending_bytes_max;
+    let log = MemoryLog::new(GROUP, Membership::of([id]));
+    let stored = (Identity::new(1, id, 1), log.recovered(), BTreeMap::new());
+
+    let mut assembly = Assembly::new(&options).unwrap();
+    let node = assembly.node(options, stored, &mut Echo::default()).unwrap();
+    let inbox = assembly.inbox.clone();
+    let disk = Disk::default();
+    let log = SlowLog(log, disk.clone());
+    let log = LogThread::start("log".into(), log, inbox.clone(), assembly.counters.clone());
+    let files = LockRelease::new().hold(open_snapshots(MemoryDisk::new()).unwrap());
+    let snapshots = SnapshotThread::start("snapshots".into(), files, inbox.clone());
+    let dialler = Dialler::local(LocalNetwork::new().dialler(id, inbox));
+
+    let Assembled { consensus, handle, ended } =
+        assembly.finish(node, Echo::default(), log.unwrap(), snapshots.unwrap(), dialler);
     tokio::spawn(async move {
-        let ended = node.run().await.map_err(NodeFailure::Stopped);
-        ended_out.send_replace(Some(ended));
+        ended.send_replace(Some(consensus.run().await.map_err(NodeFailure::Stopped)));
     });
-    let ended = ended_in;
-    let shared =
-        Shared { inbox, clock, reader: (), views, counters, is_joining: false.into(), ended };
-    TestNode { handle: Handle::new(shared), disk, woken }
+    handle.propose("first".into(), soon()).await.unwrap();
+    (handle, disk)
 }
 
 fn soon() -> tokio::time::Instant {
     tokio::time::Instant::now() + Duration::from_secs(20)
 }
 
+/// Returns once the node has the command.
+async fn submit(
+    member: &Handle<Echo>,
+    command: String,
+) -> JoinHandle<Result<Applied, RequestError>> {
+    let before = member.metrics().proposals;
+    let handle = member.clone();
+    let proposing = tokio::spawn(async move { handle.propose(command.into(), soon()).await });
+    while member.metrics().proposals == before {
+        yield_now().await;
+    }
+    proposing
+}
+
 #[tokio::test]
 async fn requests_that_arrive_during_disk_work_form_one_batch() {
-    let node = start(1 << 20);
-    let propose = |n: u32| {
-        let handle = node.handle.clone();
-        tokio::spawn(async move { handle.propose(n.to_string().into(), soon()).await })
-    };
-    let first = propose(0);
-    while node.handle.metrics().proposals < 1 {
-        tokio::task::yield_now().await;
+    let (member, disk) = start(1 << 20).await;
+    let writes_before = member.metrics().records_per_turn.count();
+    let busy = disk.lock().await;
+    let mut waiting = Vec::new();
+    for n in 2..=102 {
+        waiting.push((n, submit(&member, n.to_string()).await));
     }
-    let others: Vec<_> = (1..=100).map(propose).collect();
-    while node.handle.metrics().proposals < 101 {
-        tokio::task::yield_now().await;
+
+    drop(busy);
+    for (n, proposing) in waiting {
+        assert_eq!(proposing.await.unwrap().unwrap().reply, format!("{n} {n}"));
     }
-    node.disk.send(()).unwrap();
-    node.disk.send(()).unwrap();
-    assert_eq!(first.await.unwrap().unwrap().reply, "1 0");
-    for (n, other) in (1..).zip(others) {
-        assert_eq!(other.await.unwrap().unwrap().reply, format!("{} {n}", n + 1));
-    }
-    let metrics = node.handle.metrics();
-    assert_eq!(metrics.records_per_turn.count(), 2, "one write for the first, one for the rest");
-    assert_eq!(metrics.applied, 101);
-    node.handle.read_barrier(soon()).await.unwrap();
-    assert_eq!(node.handle.metrics().reads, 1);
+    let writes = member.metrics().records_per_turn.count() - writes_before;
+    assert!(writes <= 2, "one write for the first, one for the rest: {writes}");
+    assert_eq!(member.metrics().applied, 102);
+    member.read_barrier(soon()).await.unwrap();
+    assert_eq!(member.metrics().reads, 1);
 }
 
 #[tokio::test]
 async fn handles_work_from_other_threads_and_runtimes() {
-    let node = start(1 << 20);
-    for _ in 0..100 {
-        node.disk.send(()).unwrap();
-    }
-    let handle = node.handle.clone();
-    let other = std::thread::spawn(move || {
+    let (member, _) = start(1 << 20).await;
+    let other = tokio::task::spawn_blocking(move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        runtime.block_on(async {
-            for n in 1..=100 {
-                let reply = handle.propose("x".into(), soon()).await.unwrap().reply;
-                assert_eq!(reply, format!("{n} x"));
-            }
-        });
+        for n in 2..=100 {
+            let applied = runtime.block_on(async { member.propose("x".into(), soon()).await });
+            assert_eq!(applied.unwrap().reply, format!("{n} x"));
+        }
     });
-    while !other.is_finished() {
-        tokio::task::yield_now().await;
-    }
-    other.join().unwrap();
+    other.await.unwrap();
 }
 
 #[tokio::test]
-async fn the_machine_is_unavailable_while_it_loads_a_snapshot() {
-    let node = start(1 << 20);
-    let reply = node.handle.propose("load".into(), soon()).await.unwrap().reply;
-    assert_eq!(reply, "1001 load");
-    assert_eq!(node.handle.metrics().snapshots_loaded, 1);
+async fn a_command_waits_while_the_machine_loads_a_snapshot() {
+    let mut cluster = LocalCluster::start(1, |_| Echo::default()).unwrap();
+    let member = cluster.leader().await;
+    member.propose("first".into(), soon()).await.unwrap();
+    member.snapshot().await.unwrap();
+    cluster.stop_member(NodeId(1)).await;
+
+    cluster.start_member(NodeId(1), Echo::default()).unwrap();
+    let member = cluster.handle(NodeId(1));
+    assert_eq!(member.propose("x".into(), soon()).await.unwrap().reply, "1001 x");
+    assert_eq!(member.metrics().snapshots_loaded, 1);
 }
 
+/// A timer of the node may take the read at any moment, so one read that has waited is enough.
 #[tokio::test]
 async fn a_read_waits_for_the_next_turn_while_the_node_confirms_others() {
-    let node = start(1 << 20);
-    let propose = |command: &'static str| {
-        let handle = node.handle.clone();
-        tokio::spawn(async move { handle.propose(command.into(), soon()).await })
-    };
-    propose("wake");
-    while node.handle.metrics().proposals < 1 {
-        tokio::task::yield_now().await;
-    }
-    let handle = node.handle.clone();
-    let read = tokio::spawn(async move { handle.read_barrier(soon()).await });
-    // The consensus thread runs on this thread too.
+    let cluster =
+        LocalCluster::start_on_current(3, LocalCluster::<Echo>::options, |_| Echo::default())
+            .unwrap();
+    let leader = cluster.leader().await;
+    leader.read_barrier(soon()).await.unwrap();
+    cluster.isolate(leader.status().node_id);
+
     for _ in 0..100 {
-        tokio::task::yield_now().await;
+        let reads = leader.metrics().reads;
+        let handle = leader.clone();
+        tokio::spawn(async move { handle.read_barrier(soon()).await });
+        // The consensus thread runs on this thread too.
+        for _ in 0..100 {
+            yield_now().await;
+        }
+        if leader.metrics().reads == reads {
+            submit(&leader, "other".into()).await;
+            return assert_eq!(leader.metrics().reads, reads + 1);
+        }
     }
-    assert!(!read.is_finished());
-    propose("other");
-    read.await.unwrap().unwrap();
-    assert_eq!(node.woken.load(Ordering::Relaxed), 0, "the read did not wait for the deadline");
+    panic!("each read has woken the consensus thread");
 }
 
 #[tokio::test]
 async fn the_node_is_woken_at_its_deadline() {
-    let node = start(1 << 20);
+    let (member, disk) = start(1 << 20).await;
+    let _busy = disk.lock().await;
+    let woken = member.metrics().timer_delay_us.count();
     let at = tokio::time::Instant::now() + Duration::from_millis(30);
-    node.handle.propose("wake".into(), at).await.unwrap();
+    assert_eq!(member.propose("x".into(), at).await, Err(RequestError::TimedOut));
     assert!(tokio::time::Instant::now() >= at);
-    assert_eq!(node.woken.load(Ordering::Relaxed), 1);
+    assert!(member.metrics().timer_delay_us.count() > woken);
 }
 
 #[tokio::test]
 async fn excess_requests_are_refused_at_once() {
-    let node = start(10_000);
-    let big = || node.handle.propose(vec![0; 6_000].into(), soon());
+    let (member, _) = start(10_000).await;
+    let big = || member.propose(vec![0; 6_000].into(), soon());
     // The first request is queued, and the consensus thread has not run since.
     let mut one = Box::pin(big());
     assert!(poll_fn(|context| Poll::Ready(one.as_mut().poll(context))).await.is_pending());
-    let two = big().await;
-    node.disk.send(()).unwrap();
-    let one = one.await;
-    assert!(one.is_ok());
-    assert_eq!(two, Err(RequestError::Busy));
-    node.disk.send(()).unwrap();
+    assert_eq!(big().await, Err(RequestError::Busy));
+    assert!(one.await.is_ok());
     assert!(big().await.is_ok(), "the queue has space again");
 }
 
 #[tokio::test]
 async fn stopping_answers_all_requests() {
-    let node = start(1 << 20);
-    let handle = node.handle.clone();
-    let waiting = tokio::spawn(async move { handle.propose("slow".into(), soon()).await });
-    while node.handle.metrics().proposals < 1 {
-        tokio::task::yield_now().await;
-    }
-    drop(node.disk);
-    let handle = node.handle.clone();
-    node.handle.stop().await;
+    let (member, disk) = start(1 << 20).await;
+    let busy = disk.lock().await;
+    let waiting = submit(&member, "slow".into()).await;
+    member.shared.inbox.send(ApplicationMessage::Stop);
     assert_eq!(waiting.await.unwrap(), Err(RequestError::Stopped));
-    assert_eq!(handle.propose("late".into(), soon()).await, Err(RequestError::Stopped));
-    assert_eq!(handle.ended().await, Ok(()));
+    assert_eq!(member.propose("late".into(), soon()).await, Err(RequestError::Stopped));
+    drop(busy);
+    assert_eq!(member.ended().await, Ok(()));
 }
 
 #[tokio::test]
 async fn a_node_that_stops_reports_the_reason() {
-    let node = start(1 << 20);
-    let handle = node.handle.clone();
-    assert_eq!(handle.propose("stop".into(), soon()).await, Err(RequestError::Stopped));
-    let why = NodeFailure::Stopped(StopReason::LogFailed("scripted".into()));
-    assert_eq!(handle.ended().await, Err(why));
+    let (member, disk) = start(1 << 20).await;
+    *disk.lock().await = Some("broken");
+    assert_eq!(member.propose("x".into(), soon()).await, Err(RequestError::Stopped));
+    let why = NodeFailure::Stopped(StopReason::LogFailed("broken".into()));
+    assert_eq!(member.ended().await, Err(why));
 }
 
 #[tokio::test]
 async fn a_panic_in_a_node_ends_all_requests() {
-    let node = start(1 << 20);
-    let handle = node.handle.clone();
-    let waiting = tokio::spawn(async move { handle.propose("slow".into(), soon()).await });
-    while node.handle.metrics().proposals < 1 {
-        tokio::task::yield_now().await;
+    let (member, disk) = start(1 << 20).await;
+    let busy = disk.lock().await;
+    let waiting = [submit(&member, "panic".into()).await, submit(&member, "next".into()).await];
+    drop(busy);
+    for proposing in waiting {
+        assert_eq!(proposing.await.unwrap(), Err(RequestError::Stopped));
     }
-    assert_eq!(node.handle.propose("panic".into(), soon()).await, Err(RequestError::Stopped));
-    assert_eq!(waiting.await.unwrap(), Err(RequestError::Stopped));
-    assert_eq!(node.handle.ended().await, Err(NodeFailure::Panicked));
+    assert_eq!(member.ended().await, Err(NodeFailure::Panicked));
 }

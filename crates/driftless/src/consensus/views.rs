@@ -1,8 +1,8 @@
 //! The published state of a node, for handles.
 
-use crate::consensus::driven_node::DrivenNode;
-use crate::consensus::leadership::Leadership;
+use crate::consensus::leadership::{Leadership, followers_of};
 use crate::consensus::wait_history::WaitHistory;
+use driftless_node::Node;
 use driftless_node::raft::{NodeId, Role, Term, Time};
 use driftless_node::{
     Comparison, Election, FullDisks, Lineage, Members, Readmission, Status, VersionStatus,
@@ -75,7 +75,7 @@ pub(crate) fn publish_change<T: PartialEq>(publisher: &watch::Sender<T>, value: 
 
 impl StatusPublishers {
     /// Publishes the term and, on a leader, the progress of the followers.
-    pub(crate) fn set_role(&mut self, node: &impl DrivenNode, status: &Status, now: Time) {
+    pub(crate) fn set_role(&mut self, node: &Node, status: &Status, now: Time) {
         let role = (status.role, status.term);
         let is_new = self.last_role.replace(role) != Some(role);
         if is_new {
@@ -86,7 +86,7 @@ impl StatusPublishers {
         }
     }
 
-    fn set_leadership(&self, node: &impl DrivenNode, status: &Status, now: Time) {
+    fn set_leadership(&self, node: &Node, status: &Status, now: Time) {
         let term = (status.role == Role::Leader).then_some(status.term);
         self.leadership.send_if_modified(|current| {
             let changed = current.as_ref().map(|leadership| leadership.term) != term;
@@ -99,7 +99,7 @@ impl StatusPublishers {
             }
             if let Some(Leadership { followers, successors, .. }) = current {
                 followers.clear();
-                followers.extend(node.followers());
+                followers.extend(followers_of(node));
                 successors.clear();
                 successors.extend(node.successors(now));
             }
@@ -109,7 +109,7 @@ impl StatusPublishers {
 
     /// Publishes the node's elections, the new ones with the current time. Returns the last if it is
     /// new.
-    pub(crate) fn set_elections(&self, node: &impl DrivenNode) -> Option<Election> {
+    pub(crate) fn set_elections(&self, node: &Node) -> Option<Election> {
         let mut newest = None;
         self.elections.send_modify(|published| {
             let with_time = |election| {
@@ -117,7 +117,7 @@ impl StatusPublishers {
                 newest = known.is_none().then_some(election);
                 known.copied().unwrap_or_else(|| (SystemTime::now(), election))
             };
-            *published = node.elections().into_iter().map(with_time).collect();
+            *published = node.elections().map(with_time).collect();
         });
         newest
     }
@@ -130,12 +130,12 @@ impl StatusReceivers {
 }
 
 /// Both sides, with the current state of `node`.
-pub(crate) fn views(node: &impl DrivenNode) -> (StatusPublishers, StatusReceivers) {
+pub(crate) fn views(node: &Node) -> (StatusPublishers, StatusReceivers) {
     let (status, status_view) = watch::channel(node.status());
     let (members, members_view) = watch::channel(node.members());
     let (lineage, lineage_view) = watch::channel(node.lineage());
-    let (reached, reached_view) = watch::channel(node.reached());
-    let (versions, versions_view) = Published::new(node.versions());
+    let (reached, reached_view) = watch::channel(node.reached().clone());
+    let (versions, versions_view) = Published::new(node.version_status());
     let (full_disks, full_disks_view) = Published::new(FullDisks::default());
     let (comparison, comparison_view) = Published::new(Comparison::default());
     let (readmissions, readmissions_view) = Published::new(node.readmissions());

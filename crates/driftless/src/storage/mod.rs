@@ -22,7 +22,6 @@ use crate::storage::log_thread::LogWork;
 use crate::storage::metered::Metered;
 use driftless_node::log::{Disk, SnapshotStore};
 use driftless_node::log::{Identity, KnownPeer, Log, OpenError, Opened, Options, Owner, Recovered};
-use driftless_node::machine::StateMachine;
 use driftless_node::raft::{GroupId, Membership, NodeId};
 use driftless_node::{LogDone, LogJob, SnapshotPort, run_log_jobs};
 use std::collections::{BTreeMap, VecDeque};

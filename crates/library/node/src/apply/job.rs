@@ -32,12 +32,6 @@ pub struct BatchOutcome {
 }
 
 impl ApplyJob {
-    /// A job that belongs to no node, for the tests of an environment.
-    pub fn new(commands: Vec<Bytes>) -> Self {
-        let context = BatchContext::default();
-        Self { through: Position::ZERO, commands, context, sidecar: PendingSidecar::default() }
-    }
-
     /// Applies the batch. The job ends here, because the node would have to copy the sessions that it still shares.
     pub fn run(self, machine: &mut dyn Machine) -> BatchOutcome {
         let replies = self.with_batch(|batch| machine.apply(batch));
@@ -64,7 +58,7 @@ impl ApplyJob {
 }
 
 /// The node's replicated state before the replies of a batch are known.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct PendingSidecar {
     pub(super) sessions: Arc<Sessions>,
     pub(super) admitted: Vec<AdmittedCommand>,
