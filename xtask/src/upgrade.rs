@@ -60,7 +60,7 @@ fn typed_program_of(workspace: &Workspace, release: &str) -> Result<Option<PathB
     let mut hasher = DefaultHasher::new();
     workspace.read(&typed_source())?.hash(&mut hasher);
     let name = format!("{TYPED_EXAMPLE}-{:x}", hasher.finish());
-    let is_typed = release::has_path(workspace, release, "crates/typed")?;
+    let is_typed = release::has_path(workspace, release, "crates/driftless/src/typed")?;
     Ok(is_typed.then(|| program_of(workspace, &name, release)))
 }
 

@@ -24,7 +24,7 @@ where
 }
 
 fn machine_on_bytes<M: StateMachine>(machine: fn(GroupId, NodeId) -> M) {
-    let _ = (M::frees_space, M::state_to_compare, M::reply_digests, M::snapshot_bytes);
+    let _ = (M::frees_space, M::state_to_compare, M::reply_digest, M::snapshot_bytes);
     let _ = (M::failure, M::sync_job, M::try_apply, M::use_directory);
     let _ = Groups::new().bytes(1..10, machine);
 }

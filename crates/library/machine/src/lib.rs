@@ -41,7 +41,7 @@ pub trait StateMachine: Send + 'static {
     /// Replaces the state with that of a snapshot, atomically, even if the process crashes.
     fn restore(&mut self, snapshot: &mut dyn Read) -> Result<(), RestoreError>;
 
-    /// Like `apply`, unless that could take long. Then it changes nothing, and the member calls `apply` on another thread.
+    /// Like `apply`, unless that could take long. Then it changes nothing and returns `None`, and another thread calls `apply`.
     fn try_apply(&mut self, batch: &Batch<'_>) -> Option<Vec<Bytes>> { Some(self.apply(batch)) }
     /// Whether a command frees space. While disks are nearly full, the members accept only these commands.
     fn frees_space(command: &Bytes) -> bool where Self: Sized { false }

@@ -203,7 +203,8 @@ impl StateMachine for TwoTransactions {
             ledger.apply(&Batch {
                 through: *position,
                 sidecar: &|_| sidecar.clone(),
-                ..Batch::new(commands)
+                commands,
+                ..*batch
             })
         };
         let replies = commit(batch.commands, last);

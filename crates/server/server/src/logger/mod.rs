@@ -115,7 +115,9 @@ impl Log for Logger {
         if !self.enabled(record.metadata()) {
             return;
         }
-        let file = record.file().unwrap_or_default().trim_start_matches("crates/");
+        let file = record.file().unwrap_or_default();
+        let folders = ["crates/server/", "crates/library/", "crates/"];
+        let file = folders.iter().find_map(|folder| file.strip_prefix(folder)).unwrap_or(file);
         let caller = format!("{file}:{}", record.line().unwrap_or(0));
         let message = record.args().to_string();
         let label = record.key_values().get("label".into());
