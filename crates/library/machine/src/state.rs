@@ -33,7 +33,7 @@ impl Snapshot for std::io::Cursor<Vec<u8>> {
 }
 
 /// Runs on another thread while further batches are applied. When it succeeds, the batches before its
-/// [creation](crate::StateMachine::sync_job) must survive a power cut.
+/// [creation](crate::StateMachine::sync_job) must survive a power cut. An error stops the member.
 pub type SyncJob = Box<dyn FnOnce() -> std::io::Result<()> + Send>;
 
 /// Why a state machine cannot continue. The member stops and names the entry. It uses no reply of that batch, and takes no

@@ -303,6 +303,7 @@ impl<A: Backend> StateMachine for Typed<A> {
             },
             needs_directory: A::Store::HAS_FILES,
             needs_verified_snapshot: false,
+            may_repeat_sync: true,
             checkpoint_files: |_| None,
             check_database: |file| A::Store::check_database(file).map_err(io::Error::other),
             export: |reader| A::Store::export(&reader.state).map_err(io::Error::other),

@@ -34,6 +34,8 @@ pub struct Abilities<M: StateMachine> {
     /// Whether the member must verify a whole snapshot before `restore`. Otherwise, the snapshot is read only once. Then
     /// `restore` must read to the end, and change nothing if a read fails.
     pub needs_verified_snapshot: bool,
+    /// Whether the state machine tells a failed fsync from other errors of its sync job, and then refuses further syncs.
+    pub may_repeat_sync: bool,
     /// Lets the server's store keep its values out of its snapshots. It returns them always or never.
     pub checkpoint_files: fn(&mut M) -> Option<&mut dyn CheckpointFiles>,
     /// Checks that `restore` accepts the content of an SQLite database, from which a new cluster shall start.
@@ -60,6 +62,7 @@ impl<M: StateMachine> Default for Abilities<M> {
             enable_checks: |_| {},
             needs_directory: false,
             needs_verified_snapshot: true,
+            may_repeat_sync: false,
             checkpoint_files: |_| None,
             check_database: |_| {
                 Err(io::Error::other("this state machine does not keep its state in SQLite"))

@@ -40,6 +40,7 @@ pub struct Profile {
     pub frees_space: FreesSpace,
     pub takes_later_ticks: bool,
     pub needs_verified_snapshot: bool,
+    pub may_repeat_sync: bool,
 }
 
 /// The properties of the current state. Each job that changes the state returns them.
@@ -64,6 +65,7 @@ impl<M: StateMachine> Machine for M {
             },
             takes_later_ticks: abilities.takes_later_ticks,
             needs_verified_snapshot: abilities.needs_verified_snapshot,
+            may_repeat_sync: abilities.may_repeat_sync,
         }
     }
 

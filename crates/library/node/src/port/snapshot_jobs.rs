@@ -131,6 +131,9 @@ pub enum SnapshotFailure {
     /// The state machine cannot load the content.
     #[error(transparent)]
     Restore(#[from] RestoreError),
+    /// The kernel may have dropped the pages of this sync. A second one would then succeed without them.
+    #[error("its `sync_job` has failed ({0}): check the disk, and restart the member")]
+    Sync(std::io::Error),
     /// The state machine cannot encode or sync its state, or a read has failed.
     #[error(transparent)]
     Io(#[from] std::io::Error),

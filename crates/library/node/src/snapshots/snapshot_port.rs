@@ -12,8 +12,8 @@ use bytes::Bytes;
 use driftless_log::{
     Disk, SnapshotError, SnapshotMeta, SnapshotReader, SnapshotStore, SnapshotWriter,
 };
-use driftless_machine::Snapshot;
 use driftless_machine::internal::{Checkpoint, Converter, Release};
+use driftless_machine::{Snapshot, SyncJob};
 use driftless_raft::{GroupId, NodeId, Position};
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -110,7 +110,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
 
     fn save(&mut self, state: SavedState, frozen: Frozen) -> SnapshotDone {
         let SavedState { meta, sidecar, maker, .. } = state;
-        let is_whole = !matches!(frozen, Frozen::Sync(_) | Frozen::CheckpointFile(_));
+        let is_whole = !matches!(frozen, Frozen::Sync { .. } | Frozen::CheckpointFile(_));
 
         let saved = match frozen {
             Frozen::SnapshotFile(mut content) => {
@@ -124,9 +124,7 @@ impl<D: Disk + Clone> SnapshotPort<D> {
                 self.make_room();
                 self.write_checkpoint(&meta, &sidecar, checkpoint, |_| {})
             }
-            Frozen::Sync(sync) => {
-                self.store.allow_checkpoints().and_then(|()| sync()).map_err(Into::into)
-            }
+            Frozen::Sync { job, may_repeat } => self.sync(job, may_repeat),
             Frozen::Stream(content) => {
                 let start = [&(sidecar.len() as u64).to_le_bytes(), &sidecar[..]].concat().into();
                 self.streamed = Some(StreamedCopy::new(meta.clone(), maker, start, content));
@@ -134,6 +132,12 @@ impl<D: Disk + Clone> SnapshotPort<D> {
             }
         };
         SnapshotDone::Saved { result: saved.map(|()| meta), is_whole }
+    }
+
+    fn sync(&self, job: SyncJob, may_repeat: bool) -> Result<(), SnapshotFailure> {
+        self.store.allow_checkpoints()?;
+        let failure = if may_repeat { SnapshotFailure::Io } else { SnapshotFailure::Sync };
+        job().map_err(failure)
     }
 
     /// Writes a file with a whole state.

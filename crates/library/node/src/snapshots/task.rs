@@ -12,6 +12,7 @@ use crate::port::{Keeping, SnapshotJob};
 use driftless_machine::internal::{Checkpoint, CheckpointFiles, Forkable};
 use driftless_machine::{Snapshot, SyncJob};
 use driftless_raft::Position;
+use std::io;
 
 /// How an environment reaches its state machine while no batch is applied.
 pub trait MachineAccess {
@@ -44,7 +45,10 @@ pub(super) enum Frozen {
     /// A file only for followers and exports.
     CopyFile(Box<dyn Snapshot>),
     CheckpointFile(Checkpoint),
-    Sync(SyncJob),
+    Sync {
+        job: SyncJob,
+        may_repeat: bool,
+    },
     /// A copy without a file.
     Stream(Box<dyn Forkable>),
 }
@@ -65,8 +69,12 @@ impl Keeping {
         match self {
             Self::WholeFiles => Frozen::SnapshotFile(access.snapshot()),
             Self::SyncedDisk => {
-                let job = access.machine().sync_job();
-                Frozen::Sync(job.expect("a state machine offers this job always or never"))
+                let machine = access.machine();
+                let missing = || Err(io::Error::other("it must return a job always or never"));
+                Frozen::Sync {
+                    job: machine.sync_job().unwrap_or(Box::new(missing)),
+                    may_repeat: machine.profile().may_repeat_sync,
+                }
             }
             Self::ValueFile => Frozen::CheckpointFile(files_of(access).freeze()),
         }
@@ -116,14 +124,14 @@ impl SnapshotTask {
             Frozen::SnapshotFile(content)
             | Frozen::CopyFile(content)
             | Frozen::CheckpointFile(Checkpoint { content, .. }) => Some(content),
-            Frozen::Sync(_) | Frozen::Stream(_) => None,
+            Frozen::Sync { .. } | Frozen::Stream(_) => None,
         }
     }
 
     /// Wraps the [content](Self::content), so that an environment can pace the writes.
     pub fn pace(&mut self, wrap: impl FnOnce(Box<dyn Snapshot>) -> Box<dyn Snapshot>) {
         if let Some(content) = self.content() {
-            let empty = Box::new(std::io::Cursor::new(Vec::new()));
+            let empty = Box::new(io::Cursor::new(Vec::new()));
             *content = wrap(std::mem::replace(content, empty));
         }
     }

@@ -141,6 +141,11 @@ impl Node {
                 self.snapshots.transfer_opened(moment.now, meta.last);
             }
             Ok(meta) => self.checkpoint_saved(moment, meta, actions),
+            Err(failure @ SnapshotFailure::Sync(_)) => {
+                let entry = self.applier.applied().index;
+                let why = failure.to_string();
+                return actions.push(Action::Stop(StopReason::MachineFailed { entry, why }));
+            }
             Err(failure) => self.saving_failed(moment.now, &failure, actions),
         }
 
