@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use driftless_codec::{Version, Versions};
-use driftless_machine::{AppliedPosition, Batch, BatchContext, Snapshot, StateMachine, Tick};
+use driftless_machine::{Batch, BatchContext, Snapshot, StateMachine, Tick};
 use driftless_raft::Time;
 use driftless_typed::wire::{self, Request};
 use driftless_typed::{

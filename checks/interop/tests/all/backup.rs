@@ -49,7 +49,7 @@ fn run(program: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> String {
 
 struct Server {
     client_url: String,
-    _cluster: Cluster,
+    cluster: Cluster,
 }
 
 /// A single member that uses `data`, which may exist.
@@ -58,7 +58,7 @@ fn member(program: &Path, first: &[&str], data: &Path) -> Server {
     let mut command = server(program, first);
     command.args(cluster.member(1).options(data, &initial_cluster(cluster.members())));
     cluster.start(1, command).expect(READY);
-    Server { client_url: cluster.member(1).client_url(), _cluster: cluster }
+    Server { client_url: cluster.member(1).client_url(), cluster }
 }
 
 fn driftless_server_data(data: &Path) -> Server {
@@ -226,7 +226,7 @@ async fn driftless_takes_over_the_data_of_etcd() {
         last = put.header().unwrap().revision();
     }
     client.user_add("late", PASSWORD, None).await.unwrap();
-    old.kill();
+    old.cluster.kill(1);
 
     let import = |from: &str, name: &str| {
         let new = path(name);

@@ -179,7 +179,7 @@ fn failures(groups: u64, rounds: usize) -> Result<()> {
 }
 
 /// Waits for a number of leaders on the first two hosts.
-fn wait_for_leaders(cluster: &mut Cluster<'_>, groups: u64, holds: impl Fn(u64) -> bool) {
+fn wait_for_leaders(cluster: &mut Cluster, groups: u64, holds: impl Fn(u64) -> bool) {
     eventually("the leaders are elected", || {
         std::thread::sleep(std::time::Duration::from_millis(100));
         let leads = |host: &mut Process| host.ask(&format!("leads {groups}")).parse::<u64>().ok();
