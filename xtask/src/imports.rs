@@ -292,7 +292,7 @@ mod tests {
         assert_eq!(check_imports(&packages), Vec::<String>::new());
         let tables = render();
         let library = tables.split("\n## ").find(|it| it.starts_with("The library\n")).unwrap();
-        let codec = library.lines().find(|row| row.contains("(codec)")).unwrap();
+        let codec = library.lines().find(|row| row.contains("(library/codec)")).unwrap();
         assert!(codec.ends_with("| raft |"), "{codec}");
     }
 
@@ -319,7 +319,12 @@ mod tests {
         let is_accepted = |file: &str, text: &str| {
             let findings = check_first_lines(|path| (path == file).then(|| text.to_owned()));
             let folder = file.split("/src/").next().unwrap();
-            !findings.iter().any(|finding| finding.starts_with(folder))
+            !findings.iter().any(|finding| {
+                finding
+                    .split(':')
+                    .next()
+                    .is_some_and(|path| std::path::Path::new(path).starts_with(folder))
+            })
         };
         assert!(is_accepted("crates/server/kv/src/lib.rs", "//! Part of the server: a store."));
         assert!(!is_accepted("crates/server/kv/src/lib.rs", "//! Part of the library: a store."));
