@@ -124,6 +124,12 @@ fn grow_the_list(site: &mut Site) -> Check {
     let list = list_of(2 * size + 1);
     let added = size + 1..=2 * size + 1;
 
+    // Different rules stop the new members, depending on whether their options name the same cluster.
+    let cluster_id = site.cluster_id;
+    if site.random.chance(1, 2) {
+        site.cluster_id += 1;
+    }
+
     let mut tokens = Vec::new();
     for at in added.clone() {
         site.start_empty(NodeId(at), &list, StartMode::Bootstrap)?;
@@ -138,6 +144,7 @@ fn grow_the_list(site: &mut Site) -> Check {
     for at in added.clone() {
         site.end(at);
     }
+    site.cluster_id = cluster_id;
     let joining = size + 1;
     site.originals.insert(joining);
     site.start_empty(NodeId(joining), &list_of(joining), StartMode::Join)

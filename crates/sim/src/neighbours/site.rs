@@ -29,6 +29,8 @@ pub(super) type List = BTreeMap<NodeId, Address>;
 pub(super) struct Site {
     pub(super) random: Random,
     pub(super) has_hosts: bool,
+    /// The cluster ID that a disk gets when it is formatted.
+    pub(super) cluster_id: u64,
     pub(super) machines: BTreeMap<Address, Machine>,
     /// The processes that must never stop by themselves.
     pub(super) originals: BTreeSet<Address>,
@@ -56,6 +58,7 @@ impl Site {
         Self {
             random,
             has_hosts,
+            cluster_id: CLUSTER_ID,
             machines: BTreeMap::new(),
             originals: BTreeSet::new(),
             hosts_of_group: BTreeSet::new(),
@@ -75,7 +78,7 @@ impl Site {
         let identity = Identity {
             boots: 0,
             replacement: mode == StartMode::ReplaceDisk,
-            ..Identity::new(CLUSTER_ID, id, self.random.draw())
+            ..Identity::new(self.cluster_id, id, self.random.draw())
         };
         let initial = list.keys().copied().filter(|_| mode == StartMode::Bootstrap);
         let groups = [(self.main_group(), Membership::of(initial))];
