@@ -1,4 +1,4 @@
-//! What only the state machines of Driftless need: `Typed` and the store of the server. It may change in any version.
+//! The internal interface of `Typed` and the server's store to the node. It may change in any version.
 
 mod checkpoint;
 

@@ -1,4 +1,4 @@
-//! A batch on its way to the state machine, and its outcome on the way back. All environments apply batches with this code.
+//! Applies a batch of committed commands to the state machine. Single members, hosts and the simulator share this code.
 
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::sessions::{AdmittedCommand, Sessions};

@@ -77,7 +77,7 @@ pub(super) enum EarlyCheckpoint {
     Due,
 }
 
-/// What a checkpoint would gain and cost.
+/// The growth of the log since the last checkpoint, and the size of the state.
 #[derive(Debug, Default)]
 pub(super) struct Growth {
     /// The entries that were applied since the last checkpoint began. `bytes` is their size.
