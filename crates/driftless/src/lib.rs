@@ -96,7 +96,7 @@
 //! | Configure a member | [`Builder`] | [`ClusterId`], [`NodeOptions`], [`LogOptions`], [`Zone`] |
 //! | Learn why a member has failed | [`StartError`], [`NodeFailure`] | [`SettingError`], [`OpenError`], [`StopReason`] |
 //! | Add and remove members | [`Builder::join_through`], [`Handle::leave`] | [`Members`], [`MemberChange`], [`JoinError`] |
-//! | Monitor a member | [`Handle::status`], [`Handle::prometheus`] | [`Status`], [`Metrics`], [`Follower`], [`Report`], [`Election`], [`FullDisks`], [`Comparison`] |
+//! | Monitor a member | [`Handle::status`], [`Handle::prometheus`] | [`Status`], [`Metrics`], [`Follower`], [`Report`], [`Election`], [`FullDisks`], [`Comparison`], [`Confirmation`] |
 //! | Back up and restore | [`Handle::export`], [`Builder::start_from`] | [`restore_member`], [`SnapshotError`] |
 //! | Recover from a lost majority | [`recover`] | [`Recovered`], [`RecoverError`] |
 //! | Upgrade one member at a time | [`App::VERSION`], [`App::since`] | [`Versions`], [`VersionStatus`] |
@@ -171,9 +171,9 @@ pub use driftless_node::codec::{Version, Versions};
 pub use driftless_node::log::{OpenError, Options as LogOptions};
 pub use driftless_node::raft::{GroupId, NodeId, Position, Role, Zone};
 pub use driftless_node::{
-    Comparison, Election, FullDisks, Member, MemberChange, MemberKind, Members, NoSurvivor,
-    NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status, StopReason,
-    VersionStatus, machine, raft,
+    Comparison, Confirmation, Election, FullDisks, Member, MemberChange, MemberKind, Members,
+    NoSurvivor, NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status,
+    StopReason, VersionStatus, machine, raft,
 };
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};

@@ -5,6 +5,7 @@ use crate::error::{NodeFailure, StartError};
 use crate::handle::Handle;
 use crate::links::{LinkContext, accept};
 use crate::net::listen::PeerListener;
+use crate::operations::stop::run_until_signal;
 use crate::storage::release::LockRelease;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
@@ -60,6 +61,13 @@ impl<M: StateMachine> Running<M> {
     /// Waits until the node has stopped. Returns an error if it stopped unexpectedly.
     pub async fn wait(&self) -> Result<(), NodeFailure> {
         self.handle.ended().await
+    }
+
+    /// Like [`wait`](Self::wait), but [stops gracefully](Handle::stop_gracefully) within eight seconds after SIGTERM or Ctrl-C.
+    ///
+    /// From this call on, these signals do not end the process, so return from `main` afterwards.
+    pub async fn run_until_signal(&self) -> Result<(), NodeFailure> {
+        run_until_signal(self.wait(), |limit| self.handle().stop_gracefully(limit)).await
     }
 
     /// Stops the node; see [`Handle::stop`].

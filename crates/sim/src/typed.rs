@@ -21,9 +21,9 @@ use driftless_node::codec::Versions;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
 use driftless_typed::{
-    Admitted, Backend, CallError, ClientAddress, Cursor, Done, Origin, Reader, Step, TestDisk,
-    TestDiskOf, Typed, admit, client_address_of, cursor_of, decode_request, encode_request,
-    fingerprint, inspected, on_test_disk, reply_in, steps_of, succeeded, value_in,
+    Admitted, Backend, CallError, ClientAddress, Cursor, Done, Origin, Provisional, Reader, Step,
+    TestDisk, TestDiskOf, Typed, admit, client_address_of, cursor_of, decode_request,
+    encode_request, fingerprint, inspected, on_test_disk, reply_in, steps_of, succeeded, value_in,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -340,8 +340,8 @@ impl<A: Backend> RemoteApp for Callers<'_, A> {
         client_address_of(reader.downcast::<Reader<A>>(), member.0)
     }
 
-    fn count_steps(&self, reader: &AnyReader) -> Bytes {
-        succeeded(&steps_of(reader.downcast::<Reader<A>>())).expect("it is a number")
+    fn count_steps(&self, reader: &AnyReader) -> Provisional<Bytes> {
+        steps_of(reader.downcast::<Reader<A>>()).map(|it| succeeded(&it).expect("it is a number"))
     }
 
     fn cursor(&self, reader: &AnyReader, topic: &[u8], after: Option<u64>) -> Cursor {

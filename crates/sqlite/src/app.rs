@@ -72,6 +72,14 @@ pub trait SqlApp: Sized + 'static {
         let _ = command;
         false
     }
+
+    /// Whether replies, events and the results of queries wait until a majority has computed the same outcome.
+    ///
+    /// Returning false saves a round trip for each command. A member that computes differently can then acknowledge a command
+    /// that the cluster loses.
+    fn confirms_outcomes() -> bool {
+        true
+    }
 }
 
 /// Reads for clients in other processes. A member answers them if it was started with `Typed::with_queries`.
@@ -109,6 +117,7 @@ impl<D: SqlApp> BackendTypes for Sqlite<D> {
         check: D::check,
         since: D::since,
         frees_space: D::frees_space,
+        confirms_outcomes: D::confirms_outcomes,
     };
 }
 

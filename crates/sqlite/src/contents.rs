@@ -14,14 +14,16 @@ use twox_hash::XxHash64;
 
 const PIECE_BYTES: usize = 256 << 10;
 
-/// The statements that read the rows. Of a full-text index, only the texts and their lengths are compared, because its
-/// segments may depend on the batches.
+/// The condition for the compared tables in `pragma_table_list`. Of a full-text index, only the texts and their lengths are
+/// compared, because its segments may depend on the batches.
+pub(crate) const COMPARED_TABLES: &str = "
+    schema = 'main' AND name NOT GLOB '_driftless*' AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
+    AND (type = 'table' OR type = 'shadow' AND (name GLOB '*_content' OR name GLOB '*_docsize' OR name GLOB '*_node'))";
+
+/// The statements that read the rows.
 const SELECT_EACH_TABLE: &str = "
     SELECT name, format(iif(wr, 'SELECT * FROM \"%w\" NOT INDEXED', 'SELECT _rowid_, * FROM \"%w\" NOT INDEXED'), name)
-    FROM pragma_table_list
-    WHERE schema = 'main' AND name NOT GLOB '_driftless*' AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
-        AND (type = 'table' OR type = 'shadow' AND (name GLOB '*_content' OR name GLOB '*_docsize' OR name GLOB '*_node'))
-    ORDER BY name";
+    FROM pragma_table_list";
 
 /// Statements that read the stored columns of a table. SQLite allows 2,000 columns in a table, and no more in a result.
 const SELECT_STORED_COLUMNS: &str = "
@@ -46,7 +48,8 @@ fn encode(connection: &Connection, take: &mut dyn FnMut(Vec<u8>) -> bool) -> Res
     let mut encoder = Encoder { connection, piece: Vec::new(), take, is_wanted: true };
     encoder.put_rows(&schema)?;
 
-    let mut tables = connection.prepare(SELECT_EACH_TABLE)?;
+    let mut tables = connection
+        .prepare(&format!("{SELECT_EACH_TABLE} WHERE {COMPARED_TABLES} ORDER BY name"))?;
     let tables: Vec<(String, String)> =
         tables.query_map([], |row| row.try_into())?.collect::<Result<_>>()?;
     for (table, select_all) in tables {
@@ -86,7 +89,7 @@ impl Encoder<'_> {
             && let Some(row) = rows.next()?
         {
             for column in 0..columns {
-                put(row.get_ref(column)?, &mut self.piece);
+                put(row.get_ref(column)?, |bytes| self.piece.extend_from_slice(bytes));
             }
             if self.piece.len() >= PIECE_BYTES {
                 self.pass_on();
@@ -101,7 +104,8 @@ impl Encoder<'_> {
     }
 }
 
-fn put(value: ValueRef<'_>, out: &mut Vec<u8>) {
+/// Passes the encoding of `value` to `write`.
+pub(crate) fn put(value: ValueRef<'_>, mut write: impl FnMut(&[u8])) {
     let (kind, number, bytes): (u8, u64, &[u8]) = match value {
         ValueRef::Null => (0, 0, &[]),
         ValueRef::Integer(number) => (1, number as u64, &[]),
@@ -109,9 +113,9 @@ fn put(value: ValueRef<'_>, out: &mut Vec<u8>) {
         ValueRef::Text(bytes) => (3, bytes.len() as u64, bytes),
         ValueRef::Blob(bytes) => (4, bytes.len() as u64, bytes),
     };
-    out.push(kind);
-    out.extend_from_slice(&number.to_le_bytes());
-    out.extend_from_slice(bytes);
+    write(&[kind]);
+    write(&number.to_le_bytes());
+    write(bytes);
 }
 
 /// The contents of a view. A thread keeps the statement open between two reads, and works only during a read, so that

@@ -122,6 +122,10 @@ impl<D: SqlApp> Database for Sqlite<D> {
         Ok(outcome)
     }
 
+    fn hash_of_changes(&self) -> u64 {
+        self.writer().map_or(0, |writer| writer.hash_of_changes)
+    }
+
     fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), MemberError> {
         self.writer()?.put(key, value)
     }

@@ -46,6 +46,7 @@
 // | `schema.rs`, `catalogue.rs` | migrations, and the objects of a schema |
 // | `files.rs`, `wal.rs`, `full_disk.rs` | the files of a member, their syncs and their size |
 // | `pages.rs`, `export.rs`, `contents.rs` | copies of the database for members and for operators, and the bytes by which members compare it |
+// | `changes.rs` | the hash of the rows that a command writes |
 // | `arrivals.rs` | a database from another member, or from before the cluster |
 // | `test_disk.rs` | power cuts in a simulation |
 
@@ -55,6 +56,7 @@ mod app;
 mod arrivals;
 mod authorizer;
 mod catalogue;
+mod changes;
 mod contents;
 mod database;
 mod deferred;

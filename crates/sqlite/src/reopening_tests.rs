@@ -235,6 +235,7 @@ fn apply(
             Step::Command(statements) => {
                 let outcome =
                     writer.execute(conditions, |sql| run_command(sql, statements), |_| false)?;
+                let outcome = outcome.map(|output| (output, writer.hash_of_changes));
                 format!("{statements:?}: {outcome:?}")
             }
         });

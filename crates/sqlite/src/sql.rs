@@ -2,6 +2,7 @@
 //! met, so that none of them can become a reply.
 
 use crate::authorizer::{Author, judge};
+use crate::changes::Changes;
 use crate::deferred::DeferredKeys;
 use crate::functions::{self, Inputs};
 use crate::math;
@@ -32,6 +33,7 @@ pub struct Sql {
     pub(crate) watch: Arc<Mutex<Watch>>,
     index_check: Mutex<IndexCheck>,
     pub(crate) inputs: Arc<Mutex<Inputs>>,
+    pub(crate) changes: Arc<Mutex<Changes>>,
     /// The version of the schema; `None` before the first migration.
     pub(crate) version: Option<u32>,
     /// Whether this program has a newer version.
@@ -120,11 +122,17 @@ impl Sql {
         let result = connection.prepare_cached(text).and_then(|mut statement| {
             is_prepared = true;
             self.watch.lock().deferred_keys.run_statement(&connection, text);
-            if may_write || statement.readonly() {
-                run(&mut statement)
-            } else {
-                Err(refused("a query cannot write: use a command"))
+            if statement.readonly() {
+                return run(&mut statement);
             }
+            if !may_write {
+                return Err(refused("a query cannot write: use a command"));
+            }
+
+            let reported = self.changes.lock().reported;
+            let result = run(&mut statement)?;
+            self.changes.lock().note_statement(connection.changes(), reported);
+            Ok(result)
         });
         result.map_err(|error| {
             if may_write {
@@ -201,8 +209,16 @@ impl Sql {
     }
 
     pub(crate) fn closed() -> Self {
-        let (watch, index_check, inputs) = Default::default();
-        Self { connection: None, watch, index_check, inputs, version: None, has_old_schema: false }
+        let (watch, index_check, inputs, changes) = Default::default();
+        Self {
+            connection: None,
+            watch,
+            index_check,
+            inputs,
+            changes,
+            version: None,
+            has_old_schema: false,
+        }
     }
 
     /// Wraps a connection for reads.
@@ -234,8 +250,10 @@ impl Sql {
     pub(crate) fn writing(connection: Connection) -> Result<Self> {
         let mut sql = Self::reading(connection)?;
         let watch = sql.watch.clone();
+        let changes = sql.changes.clone();
         let connection = sql.connection.as_mut().expect("it was opened above").get_mut();
         connection.update_hook(Some(move |action, _: &str, table: &str, row_id| {
+            changes.lock().note(action, table, row_id);
             let mut watch = watch.lock();
             let is_after_largest = action == Action::SQLITE_INSERT
                 && watch.behaviour == Behaviour::Release03
@@ -249,6 +267,7 @@ impl Sql {
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true)?;
             // The plan of a statement must not depend on the parameters with which it has first run.
             connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
+            Changes::add_function(sql.changes.clone(), connection)?;
             functions::replace(connection, &sql.inputs)
         })?;
         Ok(sql)

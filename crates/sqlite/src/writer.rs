@@ -1,6 +1,7 @@
 //! The connection that applies batches, each in one transaction.
 
 use crate::authorizer::Author;
+use crate::changes::{Changes, drop_triggers};
 use crate::deferred::DeferredKeys;
 use crate::files::{Aside, Durability, Files, use_only_memory};
 use crate::full_disk;
@@ -40,6 +41,8 @@ pub(crate) struct Writer {
     is_reset: bool,
     /// Whether a command has asked for the free pages, and some remain.
     returns_free_pages: bool,
+    /// The hash of the rows that the last successful command has written.
+    pub(crate) hash_of_changes: u64,
     batch: Attempts,
 }
 
@@ -115,6 +118,7 @@ impl Writer {
             has_virtual_tables: false,
             is_reset: false,
             returns_free_pages: false,
+            hash_of_changes: 0,
             batch: Attempts::default(),
         };
         writer.read_schema()?;
@@ -145,6 +149,14 @@ impl Writer {
         self.checked(self.sql.use_release_03().and_then(|()| self.sql.own(reset)))?;
         self.is_reset = true;
         self.batch.has_new_statistics = true;
+        self.follow_schema()
+    }
+
+    /// Reads a new schema. The triggers that hash the changes may alter plans, so members create them at the same entry.
+    fn follow_schema(&mut self) -> Result<(), MemberError> {
+        if self.sql.behaviour() == Behaviour::Release03 {
+            *self.sql.changes.lock() = self.checked(self.sql.own(Changes::watch))?;
+        }
         let read = self.read_schema();
         self.checked(read)
     }
@@ -185,13 +197,14 @@ impl Writer {
         }
 
         self.update_largest_row_ids()?;
+        *self.sql.changes.lock() = Changes::default();
+        self.checked(self.sql.own(drop_triggers))?;
         self.batch.step = Some(conditions.step);
         let migrated = schema::migrate(&mut self.sql, self.program, version, conditions);
         self.checked(migrated)?;
         self.batch.step = None;
         self.batch.has_new_statistics = true;
-        let read = self.read_schema();
-        self.checked(read)
+        self.follow_schema()
     }
 
     /// Runs a command. If it fails as it does on all members, or if its reply `is_failure`, the database stays as it was.
@@ -207,6 +220,7 @@ impl Writer {
 
         self.checked(self.sql.execute_own("/* own */ SAVEPOINT command", []))?;
         self.update_largest_row_ids()?;
+        self.sql.changes.lock().clear();
 
         self.batch.step = Some(conditions.step);
         let outcome = self.sql.write(Author::Command, conditions, |connection| {
@@ -222,9 +236,13 @@ impl Writer {
 
         if outcome.as_ref().map_or(true, is_failure) {
             self.checked(self.sql.execute_own("/* own */ ROLLBACK TO command", []))?;
-        } else if self.has_virtual_tables {
-            // A full-text index writes at the next savepoint, and an error there belongs to this command.
-            self.checked(self.sql.execute_own("/* own */ SAVEPOINT flush", []))?;
+        } else {
+            if self.has_virtual_tables {
+                // A full-text index writes at the next savepoint, and an error there belongs to this command.
+                self.checked(self.sql.execute_own("/* own */ SAVEPOINT flush", []))?;
+            }
+            let hash = self.sql.own(|connection| Changes::hash(&self.sql.changes, connection));
+            self.hash_of_changes = self.checked(hash)?;
         }
         self.batch.step = None;
         self.checked(self.sql.execute_own("/* own */ RELEASE command", []))?;
@@ -279,6 +297,8 @@ impl Writer {
         let batch = std::mem::take(&mut self.batch);
         if batch.uses_only_memory {
             self.checked(self.sql.own(|connection| use_only_memory(connection, false)))?;
+            // That has dropped the temporary triggers.
+            self.is_reset = false;
         }
         if batch.has_new_statistics {
             self.views.renew_connections();

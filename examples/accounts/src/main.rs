@@ -50,5 +50,5 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     println!("host {number} has started");
-    Ok(host.wait().await?)
+    Ok(host.run_until_signal().await?)
 }

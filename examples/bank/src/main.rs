@@ -20,7 +20,7 @@ async fn serve<D: SqlQueries>(id: &str, peers: &str, clients: &str, directory: &
         .members(peers.split(','))
         .listen_for_clients(clients)
         .start()?;
-    Ok(member.wait().await?)
+    Ok(member.run_until_signal().await?)
 }
 
 async fn run(arguments: &[&str]) -> Result<()> {

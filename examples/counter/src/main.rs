@@ -25,9 +25,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let listener = TcpListener::bind(clients).await?;
     let node = builder.start_on_current()?;
     println!("ready");
+    let mut ended = std::pin::pin!(node.run_until_signal());
     loop {
         tokio::select! {
-            ended = node.wait() => return match ended {
+            ended = &mut ended => return match ended {
                 Err(why) if !why.is_removal() => Err(why.into()),
                 _ => Ok(()),
             },

@@ -46,7 +46,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             let (machine, directory) = (Typed::<Locks>::new(), format!("locks-{number}"));
             let member = Builder::new(NodeId(number), "locks", directory, machine);
             let member = member.members(name.split(',')).listen_for_clients(address).start()?;
-            return Ok(member.wait().await?);
+            return Ok(member.run_until_signal().await?);
         }
         "take" => Command::Take { name, ttl: Duration::from_secs(number) },
         "release" => Command::Release { name, token: number },

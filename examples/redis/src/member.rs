@@ -135,7 +135,7 @@ async fn serve(options: Options) -> Result<(), Box<dyn Error>> {
     let Options { addresses, name, requirepass: password, .. } = options;
     let handle = member.handle().with_timeout(MAJORITY_TIMEOUT);
     tokio::spawn(Server { member: handle, addresses, name, password, tls }.run(listener));
-    Ok(member.wait().await?)
+    Ok(member.run_until_signal().await?)
 }
 
 fn load_tls(

@@ -23,6 +23,7 @@ pub(super) fn text<M: StateMachine>(handle: &Handle<M>, is_replacement: bool) ->
             last.index.0, commit_index.0, applied_index.0
         ),
         format!("comparison  {}", verdict(&handle.watch_comparison().borrow(), node_id)),
+        format!("outcomes    {}", handle.watch_comparison().borrow().confirmation),
     ];
     let late = handle.shared.inbox.overdue_by(handle.shared.clock.now());
     if late >= BLOCKED_AFTER {

@@ -4,8 +4,9 @@ use super::error::GroupError;
 use super::handle::Host;
 use super::member_handle::AnyHandle;
 use super::tasks::for_each_group;
+use crate::error::NodeFailure;
 use crate::operations::readiness::NotReady;
-use crate::operations::stop::StopTimes;
+use crate::operations::stop::{StopTimes, run_until_signal};
 use crate::typed::background::until;
 use driftless_host::summarise;
 use driftless_node::MemberKind;
@@ -71,6 +72,12 @@ impl Host {
         }
         let saved = until(times.saved, for_each_group(saves)).await;
         times.finish(saved.is_some(), self.stop()).await;
+    }
+
+    /// Like [`wait`](Self::wait), but stops gracefully after SIGTERM or Ctrl-C. See
+    /// [`Running::run_until_signal`](crate::Running::run_until_signal).
+    pub async fn run_until_signal(&self) -> Result<(), NodeFailure> {
+        run_until_signal(self.wait(), |limit| self.clone().stop_gracefully(limit)).await
     }
 
     /// Chooses the state of this host in each group whose member here refuses requests until that is done. Returns the

@@ -7,7 +7,7 @@ use crate::metrics::Product;
 use crate::metrics::text::MetricsText;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
-use driftless_node::{Comparison, MemberKind};
+use driftless_node::{Comparison, Confirmation, MemberKind};
 
 impl<M: StateMachine> Handle<M> {
     /// The [`status`](Self::status), the [`metrics`](Self::metrics) and the
@@ -20,7 +20,7 @@ impl<M: StateMachine> Handle<M> {
         let mut text = MetricsText::default();
         text.status(&status, followers.is_some(), kind == Some(MemberKind::Learner));
         write_followers(&mut text, &followers.unwrap_or_default());
-        write_verdict(&mut text, verdict(&self.watch_comparison().borrow(), status.node_id));
+        write_comparison(&mut text, &self.watch_comparison().borrow(), status.node_id);
         metrics.write(&mut text, Product::Library);
         for (name, help, value) in (M::abilities().metrics)(self.reader()) {
             text.head(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help);
@@ -60,7 +60,12 @@ pub(crate) fn verdict(comparison: &Comparison, member: NodeId) -> &'static str {
     }
 }
 
-fn write_verdict(text: &mut MetricsText, current: &str) {
+fn write_comparison(text: &mut MetricsText, comparison: &Comparison, member: NodeId) {
+    let name = "driftless_outcomes_confirmed";
+    text.head(name, "gauge", "1 if replies wait until a majority has the same outcome.");
+    text.sample(name, "", u8::from(comparison.confirmation == Confirmation::ByMajority));
+
+    let current = verdict(comparison, member);
     let name = "driftless_comparison_verdict";
     text.head(name, "gauge", "1 for the result of comparing this member's state with the others.");
     for verdict in ["unconfirmed", "confirmed", "diverged", "undecided"] {

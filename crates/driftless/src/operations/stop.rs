@@ -1,14 +1,19 @@
 //! The graceful stop of a member or a host: without an election, and without a replay at the next start.
 
+use crate::error::NodeFailure;
 use crate::handle::Handle;
-use crate::typed::background::until;
+use crate::system::stop_signal;
+use crate::typed::background::{self, until};
 use driftless_node::machine::StateMachine;
 use driftless_node::{ClientRequest, RequestError};
+use std::io;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// A stop that abandons a snapshot has at least this much time to release its files and ports.
 const RELEASE_TIME_MIN: Duration = Duration::from_millis(500);
+/// The limit for a stop after a signal. Docker kills a process ten seconds after SIGTERM.
+const AFTER_SIGNAL: Duration = Duration::from_secs(8);
 
 impl<M: StateMachine> Handle<M> {
     /// Hands over any leadership, saves the state, and then [stops](Self::stop) the member. So the others need no election
@@ -27,6 +32,32 @@ impl<M: StateMachine> Handle<M> {
     /// Ends the service of this member, and waits until its state is saved.
     pub(crate) async fn prepare_stop(&self) -> Result<(), RequestError> {
         self.request(0, |token| ClientRequest::PrepareStop { token }).await.map(drop)
+    }
+}
+
+/// Waits until a member or a host has `ended`. After a signal, it calls `stop` with a time limit instead.
+pub(crate) async fn run_until_signal<F: Future<Output = ()>>(
+    ended: impl Future<Output = Result<(), NodeFailure>>,
+    stop: impl FnOnce(Duration) -> F,
+) -> Result<(), NodeFailure> {
+    tokio::select! {
+        ended = ended => ended,
+        () = signalled() => {
+            stop(AFTER_SIGNAL).await;
+            Ok(())
+        }
+    }
+}
+
+/// The background thread handles the signals, because the caller's runtime may have no driver for them.
+async fn signalled() {
+    let waited = async {
+        let runtime = background::runtime().map_err(io::Error::other)?;
+        runtime.spawn(stop_signal()).await?
+    };
+    if let Err(error) = waited.await {
+        log::warn!("a signal will end this process without a graceful stop: {error}");
+        std::future::pending::<()>().await;
     }
 }
 

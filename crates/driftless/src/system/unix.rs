@@ -13,6 +13,8 @@ use std::io;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use tokio::signal::ctrl_c;
+use tokio::signal::unix::{SignalKind, signal};
 
 /// The free space of a file system without a size. Sums with it do not overflow.
 const UNLIMITED_BYTES: u64 = 1 << 60;
@@ -115,6 +117,15 @@ impl Drop for Lock {
     /// of every open file, which would keep the lock.
     fn drop(&mut self) {
         let _ = flock(&self.0, FlockOperation::Unlock);
+    }
+}
+
+/// Waits for SIGTERM or SIGINT. From the first poll on, these signals do not end the process.
+pub(crate) async fn stop_signal() -> io::Result<()> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    tokio::select! {
+        _ = terminate.recv() => Ok(()),
+        interrupted = ctrl_c() => interrupted,
     }
 }
 

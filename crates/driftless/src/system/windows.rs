@@ -12,6 +12,9 @@ use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
 
+/// Waits for Ctrl-C. From the first poll on, it does not end the process.
+pub(crate) use tokio::signal::ctrl_c as stop_signal;
+
 /// `CreateFileW` opens a directory only with this flag.
 const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x0200_0000;
 /// `FILE_APPEND_DATA`, which has this name and meaning for a directory.

@@ -5,8 +5,9 @@ use crate::aborting::{Afterwards, refusing_panics};
 use crate::handle::Handle;
 use bytes::Bytes;
 use driftless_typed::{
-    AGREEMENT_WAIT, Admitted, Backend, CallError, Interrupt, Typed, admit_own, command_error,
-    explain, read_error, read_until, reply_in, unavailable, value_in,
+    AGREEMENT_WAIT, Admitted, Backend, CallError, Interrupt, Provisional, Typed, admit_own,
+    command_error, explain, read_error, read_provisionally, read_until, reply_in, unavailable,
+    unconfirmed_read, value_in,
 };
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
@@ -30,11 +31,14 @@ impl<A: Backend> Handle<Typed<A>> {
 
     /// Reads a state that contains every command that was acknowledged before this call. If the state is
     /// a struct, commands wait while `read` runs.
-    /// `self.reader().read(…)` does not ask the leader, and may be outdated.
+    /// `self.reader().read(…)` does not ask the leader, and may be outdated or [unconfirmed](crate::App::confirms_outcomes).
     pub async fn read<T>(&self, read: impl FnOnce(&A) -> T) -> Result<T, CallError> {
-        let barrier = self.read_barrier(self.deadline()).await;
+        let deadline = self.deadline();
+        let barrier = self.read_barrier(deadline).await;
         barrier.map_err(|error| explain(self.reader(), read_error(error)))?;
-        self.reader().read(read)
+
+        let result = read_provisionally(self.reader(), read)?;
+        confirmed(result, deadline).await
     }
 
     /// Like [`read`](Self::read), for a long read: `read` runs on a thread of its own, and does not block the caller's executor.
@@ -61,7 +65,7 @@ impl<A: Backend> Handle<Typed<A>> {
         });
 
         match limited.await {
-            Ok(Ok(Ok(result))) => result,
+            Ok(Ok(Ok(result))) => confirmed(result?, deadline).await,
             Ok(Err(_)) => Err(unavailable("the read has not ended in time", false)),
             Ok(Ok(Err(error))) | Err(error) => std::panic::resume_unwind(error.into_panic()),
         }
@@ -79,6 +83,15 @@ impl<A: Backend> Handle<Typed<A>> {
         let _ = waited.await;
         command.entry(self.versions().agreed)
     }
+}
+
+/// Waits until a majority has confirmed the state that a read has seen.
+async fn confirmed<T>(result: Provisional<T>, deadline: Instant) -> Result<T, CallError> {
+    let waiting = match result.if_confirmed() {
+        Ok(result) => return Ok(result),
+        Err(waiting) => Box::pin(background::until(deadline, waiting.confirmed())),
+    };
+    waiting.await.unwrap_or_else(|| Err(unconfirmed_read()))
 }
 
 struct RaiseOnDrop(Interrupt);

@@ -180,8 +180,9 @@ impl<A: Backend> Service<A> {
         };
         let reader = service.handle.reader().clone();
         // The query has locked the state.
+        let answer = move || Ok(answer_query(&reader, &encoded, &interrupt));
         let answer =
-            refusing_panics(Afterwards::End, move || answer_query(&reader, &encoded, &interrupt));
+            refusing_panics(Afterwards::End, answer).unwrap_or_else(|error| Err(error).into());
         service.with_port(|port, now, member| port.query_done(now, ticket, answer, member));
         true
     }

@@ -24,6 +24,7 @@ use crate::announcements::{ApplyProbe, Fitness, SnapshotClaim};
 use crate::append::runs_of;
 use crate::bootstrap_id::BootstrapId;
 use crate::entry::{Entry, EntryKind};
+use crate::outcomes::Outcomes;
 use crate::wire::DecodeError;
 use bytes::Bytes;
 use driftless_raft::{
@@ -94,7 +95,7 @@ impl ForwardRefusal {
     }
 }
 
-/// A message from one member to another. These frames have the kinds 1 to 17, and those of hosts begin at 128.
+/// A message from one member to another. These frames have the kinds 1 to 18, and those of hosts begin at 128.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PeerFrame {
     /// The first frame on every connection.
@@ -224,6 +225,8 @@ pub enum PeerFrame {
         /// The number of each request, and the reply.
         replies: Vec<(u64, LeaderReply)>,
     },
+    /// The hashes of the outcomes. They are sent only after the agreement on protocol 5.
+    Outcomes(Outcomes),
     /// A leader with a slow batch looks for a successor.
     ApplyProbe(ApplyProbe),
     /// The sender announces its place in the queue for saving snapshots.

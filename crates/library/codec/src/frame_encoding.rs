@@ -14,6 +14,7 @@ use crate::leader_requests::{
 };
 use crate::lookup::{decode_lookup, decode_lookup_reply, encode_lookup, encode_lookup_reply};
 use crate::message::{decode_message, encode_message};
+use crate::outcomes::Outcomes;
 use crate::version::Version;
 use crate::wire::{DecodeError, Reader, put_membership, put_position};
 use bytes::{BufMut, Bytes};
@@ -160,6 +161,10 @@ impl PeerFrame {
                 encode_replies(parts, replies);
                 17
             }
+            Self::Outcomes(outcomes) => {
+                outcomes.put(out);
+                18
+            }
             Self::ApplyProbe(_)
             | Self::SnapshotClaim(_)
             | Self::Disputed
@@ -254,6 +259,7 @@ impl PeerFrame {
             },
             16 => Self::LeaderRequests { requests: decode_requests(reader)? },
             17 => Self::LeaderReplies { replies: decode_replies(reader)? },
+            18 => Self::Outcomes(Outcomes::take(reader)?),
             other => {
                 return Err(DecodeError::Invalid { what: "the kind", value: u64::from(other) });
             }

@@ -27,7 +27,7 @@ impl Version {
     /// Typed state machines store `Some(None)`, end idle sessions, and compare their whole encoding.
     pub const EXACT_VALUES: Self = Self(4);
     /// All replicated behaviour that release 0.3.0 has added: a copied state counts once in a comparison, a transaction
-    /// that is too large writes nothing, and a request ID belongs to one command.
+    /// that is too large writes nothing, a request ID belongs to one command, and members confirm the outcomes of commands.
     pub const RELEASE_0_3: Self = Self(5);
     /// The newest that this program supports.
     pub const NEWEST: Self = Self::RELEASE_0_3;

@@ -1,5 +1,6 @@
 //! The input of [`StateMachine::apply`](crate::StateMachine::apply).
 
+use crate::internal::OutcomeDigest;
 use bytes::Bytes;
 use std::time::Duration;
 
@@ -19,6 +20,9 @@ pub struct Batch<'a> {
     /// write it atomically with the batch. A state machine in memory does not call this function,
     /// which then costs nothing.
     pub sidecar: &'a dyn Fn(&[Bytes]) -> Bytes,
+    /// Like `sidecar`, but the result also has the hashes of the outcomes, so that they survive a restart.
+    #[doc(hidden)]
+    pub sidecar_with_outcomes: &'a dyn Fn(&[Bytes], &[OutcomeDigest]) -> Bytes,
 }
 
 impl<'a> Batch<'a> {
@@ -30,6 +34,7 @@ impl<'a> Batch<'a> {
             commands,
             context: &CONTEXT,
             sidecar: &|_| Bytes::new(),
+            sidecar_with_outcomes: &|_, _| Bytes::new(),
         }
     }
 }
@@ -62,6 +67,9 @@ pub struct BatchContext {
     /// than `KEPT_REPLY_BYTES_MAX`, the member drops it, so any bytes of such a length can stand for it.
     #[doc(hidden)]
     pub awaited: Option<Vec<usize>>,
+    /// Whether some earlier outcomes will never be confirmed. The machine must forget its stored replies and events.
+    #[doc(hidden)]
+    pub discards_outcomes: bool,
 }
 
 impl BatchContext {
@@ -72,6 +80,7 @@ impl BatchContext {
         later_ticks: Vec::new(),
         reply_bytes_max: usize::MAX,
         awaited: None,
+        discards_outcomes: false,
     };
 
     /// Whether the time advances anywhere in the batch.

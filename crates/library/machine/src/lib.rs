@@ -64,7 +64,7 @@ pub trait StateMachine: Send + 'static {
 
     /// Freezes the state like `snapshot`, so that the members can compare it. Equal states must give equal bytes.
     fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> { None }
-    /// A hash of a reply. If the members' hashes differ, they compare their states within seconds.
+    /// A hash of a reply. A member whose hashes differ from those of a majority refuses requests, and gets their state.
     fn reply_digest(&self, reply: &Bytes) -> Option<u64> { None }
 
     #[doc(hidden)]

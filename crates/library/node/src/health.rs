@@ -71,8 +71,8 @@ impl fmt::Display for StateProblem {
                  or run `choose-state`"
             }
             Self::ReplayMismatch => {
-                "refuses requests, because its program replays the log to another state: run the \
-                 previous program and increase `VERSION`, or run `choose-state`"
+                "refuses requests, because it has computed other results than a majority had: if no \
+                 member repairs it, run the previous program and increase `VERSION`, or run `choose-state`"
             }
             Self::Differs => "has diverged from the majority, and waits for a repair",
             Self::OtherHistory => {

@@ -27,6 +27,7 @@
 //! | `replication/` | when entries were sent to followers, and the commit notices that are held back |
 //! | `snapshots/` | checkpoints and transfers of the state |
 //! | `comparison/` | the comparison of the members' states (ADR 8) |
+//! | `outcomes/` | the confirmation of each outcome by a majority (ADR 20) |
 //! | `timekeeper.rs` | when a leader appends a tick of the agreed time (ADR 9) |
 //!
 //! The ADRs are in `docs/contributors/adr/`.
@@ -40,6 +41,7 @@ pub mod health;
 mod leadership;
 mod membership;
 mod node;
+mod outcomes;
 mod peers;
 pub mod port;
 mod replication;
@@ -65,6 +67,7 @@ pub use leadership::successors::Priority;
 pub use membership::handlers::Readmission;
 pub use node::shared::Memory;
 pub use node::steps::StepBuffers;
+pub use outcomes::Confirmation;
 pub use peers::cluster::Lineage;
 pub use port::*;
 pub use snapshots::snapshot_port::{FirstState, SnapshotPort, read_sidecar};
@@ -89,8 +92,8 @@ use crate::node::steps::Steps;
 use apply::Applier;
 use comparison::Comparer;
 use comparison::replay_check::ReplayCheck;
-use comparison::replies::RecentReplies;
 use driftless_raft::Raft;
+use outcomes::Confirmer;
 use peers::Peers;
 use replication::Replication;
 use requests::Requests;
@@ -117,7 +120,7 @@ pub struct Node {
     comparer: Comparer,
     /// Set until the replay after the start has been judged.
     replay_check: Option<Box<ReplayCheck>>,
-    replies: RecentReplies,
+    outcomes: Confirmer,
     choices: Choices,
     timekeeper: Timekeeper,
     elections: Elections,

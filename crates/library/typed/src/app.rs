@@ -55,6 +55,13 @@ pub trait App: Default + Serialize + DeserializeOwned + Send + Sync + 'static {
         let _ = command;
         false
     }
+
+    /// Whether replies, events and the results of queries wait until a majority has computed the same replies and events.
+    ///
+    /// A member that computes differently then gives no caller a wrong result. Each command takes one more round trip.
+    fn confirms_outcomes() -> bool {
+        false
+    }
 }
 
 /// Reads for clients in other processes. They get no entry in the log. A member answers them if its
@@ -97,6 +104,7 @@ impl<A: App> BackendTypes for A {
         check: A::check,
         since: A::since,
         frees_space: A::frees_space,
+        confirms_outcomes: A::confirms_outcomes,
     };
 }
 

@@ -52,6 +52,7 @@ pub struct Rules<C> {
     pub check: fn(&C) -> Result<(), String>,
     pub since: fn(&C) -> u32,
     pub frees_space: fn(&C) -> bool,
+    pub confirms_outcomes: fn() -> bool,
 }
 
 /// The reply to a command, or the error for its caller. A command with an error has no effect.

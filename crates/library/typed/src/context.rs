@@ -1,8 +1,8 @@
 //! The context of `apply`.
 
-use crate::agenda::{Agenda, TimerId};
+use crate::agenda::{Agenda, TimerId, mix};
 use crate::backend_types::{BackendEvents, BackendTypes};
-use crate::encoding::{encode, encode_checked, fingerprint};
+use crate::encoding::{encode_checked, encode_reply, fingerprint, hash_of_reply};
 use crate::feed::{Emitted, Feed};
 use bytes::Bytes;
 use std::time::Duration;
@@ -23,6 +23,17 @@ pub struct Context<'a, A: BackendTypes> {
     pub(crate) held: Option<&'a mut Vec<Emitted>>,
     /// The events of this call, if they are checked.
     pub(crate) inspected: Option<Vec<Emitted>>,
+    pub(crate) effects: Effects,
+}
+
+/// The outcome of one call of `apply`, without its reply.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Effects {
+    pub(crate) has_failed: bool,
+    /// A hash of the changed rows of a database.
+    pub(crate) changes: u64,
+    /// The sum of the hashes of the events.
+    pub(crate) events: u64,
 }
 
 impl<A: BackendTypes> Context<'_, A> {
@@ -72,13 +83,18 @@ impl<A: BackendTypes> Context<'_, A> {
         A: BackendEvents,
     {
         let mut bytes = Vec::new();
-        let hash = match self.inspected {
-            Some(_) => encode_checked(event, &mut bytes).and_then(|()| fingerprint(event)),
-            None => encode(event, &mut bytes).map(|()| 0),
+        let hashes = match self.inspected {
+            Some(_) => encode_checked(event, &mut bytes)
+                .and_then(|()| Ok((hash_of_reply(event)?, fingerprint(event)?))),
+            None => encode_reply(event, &mut bytes).map(|hash| (hash, 0)),
         };
-        let content = hash.map(|hash| (bytes.into_boxed_slice().into(), hash));
-        let emitted =
-            Emitted { step: self.step, topic: Bytes::copy_from_slice(topic.as_ref()), content };
+        let topic = Bytes::copy_from_slice(topic.as_ref());
+        if let (Ok((of_event, _)), Ok(of_topic)) = (&hashes, hash_of_reply(&topic)) {
+            self.effects.events = self.effects.events.wrapping_add(mix(of_event ^ mix(of_topic)));
+        }
+
+        let content = hashes.map(|(_, fingerprint)| (bytes.into_boxed_slice().into(), fingerprint));
+        let emitted = Emitted { step: self.step, topic, content };
         self.inspected.iter_mut().for_each(|events| events.push(emitted.clone()));
         match &mut self.held {
             Some(held) => held.push(emitted),

@@ -19,6 +19,7 @@
 //! | `in_database/`, `rows.rs` | a database: its transactions, and the library's rows in it (ADR 18) |
 //! | `stored.rs` | the rules for the data of other versions of the program |
 //! | `feed.rs` | the recent events, for subscribers (ADR 12) |
+//! | `confirmation.rs` | keeps events and the results of reads back until a majority has confirmed them (ADR 20) |
 //! | `encoding/` | the rules for what is stored and what is equal |
 //! | `remote/` | the client with its retries, and the port, which `driftless` and `driftless-sim` drive |
 //! | `remote/hosts/` | the streams between a client and a host of many groups, and their routing |
@@ -32,6 +33,7 @@ mod agenda;
 mod app;
 mod backend;
 mod backend_types;
+mod confirmation;
 mod context;
 mod encoding;
 mod entry;
@@ -64,6 +66,7 @@ pub use remote::request_id::{InvalidRequestId, RequestId};
 
 // For `driftless` and the simulator.
 pub use admission::{AGREEMENT_WAIT, Admitted, admit, admit_own};
+pub use confirmation::{Provisional, unconfirmed_read};
 pub use encoding::{
     Summary, decode_request, decode_strictly, decode_tolerantly, encode, encode_checked,
     encode_request, encode_summarized, fingerprint, summarize,
@@ -75,8 +78,8 @@ pub use interrupt::{Interrupt, is_interrupted};
 pub use machine::{inspected, on_test_disk};
 pub use panics::{current_command, panic_message, refusal_for_panic};
 pub use reader::{
-    answer_query, client_address_of, cursor_of, explain, has_views, is_answering, read_until,
-    share_events, steps_of,
+    answer_query, client_address_of, cursor_of, explain, has_views, is_answering,
+    read_provisionally, read_until, share_events, steps_of,
 };
 pub use remote::caller::{Caller, Done, Wish};
 pub use remote::hosts::acceptor::{AcceptedStream, Acceptor};

@@ -37,6 +37,8 @@ pub struct Typed<A: Backend> {
     /// The entry with this program's `Default`, until the cluster has its initial state.
     initial: Option<Bytes>,
     next_timer: Option<Duration>,
+    /// The number of calls of `apply` that have led to the state.
+    steps: u64,
     failure: Option<Failure>,
     has_checks: bool,
     inspect: Option<Box<Inspect<A>>>,
@@ -55,6 +57,7 @@ impl<A: Backend> Typed<A> {
             newest_version: A::RULES.version,
             initial,
             next_timer: None,
+            steps: 0,
             failure: None,
             has_checks: false,
             inspect: None,
@@ -85,9 +88,10 @@ impl<A: Backend> Typed<A> {
         match self.apply_to(replica, batch) {
             Ok(replies) => {
                 // A subscriber that wakes up must find the state unlocked.
-                let steps = replica.steps;
                 drop(locked);
-                state.feed.advance(steps);
+                if !(A::RULES.confirms_outcomes)() {
+                    state.feed.advance(self.steps);
+                }
                 replies
             }
             Err(failure) => {
@@ -106,6 +110,11 @@ impl<A: Backend> Typed<A> {
     ) -> Result<Replies, Failure> {
         let began = Stopwatch::now();
         let feed = &*self.reader.state.feed;
+        if batch.context.discards_outcomes {
+            self.reader.state.gate.replace_state();
+            feed.restart(replica.steps, replica.agenda.stamp());
+        }
+
         let mut output =
             Output::new(batch.commands.len(), self.has_checks || self.inspect.is_some());
         output.feed = Some(feed);
@@ -138,6 +147,7 @@ impl<A: Backend> Typed<A> {
     /// Notes what the member and the readers ask for after each change of the state.
     fn note_state(&mut self, replica: &Replica<A>, began: Stopwatch, has_new_time: bool) {
         self.next_timer = replica.agenda.next_timer();
+        self.steps = replica.steps;
         self.initial.take_if(|_| replica.has_begun);
         let mut facts = self.reader.state.facts.lock();
         (facts.sessions, facts.timers) = (replica.sessions.count(), replica.agenda.timers());
@@ -300,6 +310,11 @@ impl<A: Backend> StateMachine for Typed<A> {
             enable_checks: |machine| {
                 machine.has_checks = true;
                 machine.store.enable_checks();
+            },
+            confirms_outcomes: (A::RULES.confirms_outcomes)(),
+            hashes_changes: A::Store::HAS_FILES,
+            unconfirmed_state: |Self { reader: Reader { state, .. }, steps, .. }| {
+                (A::RULES.confirms_outcomes)().then(|| state.gate.state(state.feed.clone(), *steps))
             },
             needs_directory: A::Store::HAS_FILES,
             needs_verified_snapshot: false,

@@ -2,6 +2,7 @@
 
 use crate::agenda::AgreedTime;
 use crate::backend::{Backend, Store};
+use crate::confirmation::Provisional;
 use crate::entry::ClientAddress;
 use crate::error::CallError;
 use crate::feed::{Cursor, EventBudget};
@@ -57,18 +58,29 @@ pub fn answer_query<A: Backend>(
     reader: &Reader<A>,
     query: &[u8],
     interrupt: &Interrupt,
-) -> Result<Bytes, CallError> {
-    let why = "the member answers no queries: start it with `Typed::with_queries`";
-    let answer = reader.answer_query.ok_or_else(|| CallError::Refused(why.into()))?;
-    read_until(reader, interrupt, |app| refusing_panics(|| answer(app, query, reader.time())))?
+) -> Provisional<Result<Bytes, CallError>> {
+    let Some(answer) = reader.answer_query else {
+        let why = "the member answers no queries: start it with `Typed::with_queries`";
+        return Err(CallError::Refused(why.into())).into();
+    };
+    read_until(reader, interrupt, |app| refusing_panics(|| answer(app, query, reader.time())))
+        .unwrap_or_else(|error| Err(error).into())
 }
 
-/// Like [`Reader::read`], but statements fail once `interrupt` is raised. The result is then [`CallError::Busy`].
+/// Like [`Reader::read`], for a result that waits until its state is confirmed.
+pub fn read_provisionally<A: Backend, T>(
+    reader: &Reader<A>,
+    read: impl FnOnce(&A) -> T,
+) -> Result<Provisional<T>, CallError> {
+    reader.read_noting_view(|app, _| read(app))
+}
+
+/// Like [`read_provisionally`], but statements fail once `interrupt` is raised. The result is then [`CallError::Busy`].
 pub fn read_until<A: Backend, T>(
     reader: &Reader<A>,
     interrupt: &Interrupt,
     read: impl FnOnce(&A) -> T,
-) -> Result<T, CallError> {
+) -> Result<Provisional<T>, CallError> {
     let result = reader.read_noting_view(|app, has_view| {
         if has_views::<A>() && !has_view {
             interrupt.raise_in(WITHOUT_VIEW);
@@ -95,8 +107,11 @@ impl<A: Backend> Drop for Registered<'_, A> {
 }
 
 /// The number of calls of `apply` that have led to the state.
-pub fn steps_of<A: Backend>(reader: &Reader<A>) -> Option<u64> {
-    reader.state.read(|replica| replica.steps).ok()
+pub fn steps_of<A: Backend>(reader: &Reader<A>) -> Provisional<Option<u64>> {
+    let state = &reader.state;
+    let steps =
+        state.read(|replica| Provisional::new(Some(replica.steps), state.awaited_by(replica)));
+    steps.unwrap_or_else(|_| None.into())
 }
 
 /// Reads the events of `topic` after a step, or else from now on. Call it after a read barrier.
@@ -110,25 +125,32 @@ pub fn client_address_of<A: Backend>(reader: &Reader<A>, member: u64) -> Option<
 }
 
 impl<A: Backend> Reader<A> {
-    /// Reads the state as this member has it now, which may be outdated. Commands wait meanwhile,
+    /// Reads the state as this member has it now, which may be outdated or unconfirmed. Commands wait meanwhile,
     /// if the state is a struct. `read` may itself call this method.
     pub fn read<T>(&self, read: impl FnOnce(&A) -> T) -> Result<T, CallError> {
-        self.read_noting_view(|app, _| read(app))
+        read_provisionally(self, read).map(Provisional::into_unchecked)
     }
 
-    fn read_noting_view<T>(&self, read: impl FnOnce(&A, bool) -> T) -> Result<T, CallError> {
+    fn read_noting_view<T>(
+        &self,
+        read: impl FnOnce(&A, bool) -> T,
+    ) -> Result<Provisional<T>, CallError> {
         let checked = |app: &A, has_view| {
             let result = read(app, has_view);
             A::Store::check_read(app).map(|()| result).map_err(|why| failed(&why.0, false))
         };
-        let begun = self.state.read(|replica| match A::Store::view(&replica.app) {
-            Some(view) => Continue((checked, view)),
-            None => Break(checked(&replica.app, false)),
-        });
-        match begun? {
+        let (awaited, begun) = self.state.read(|replica| {
+            let awaited = self.state.awaited_by(replica);
+            match A::Store::view(&replica.app) {
+                Some(view) => (awaited, Continue((checked, view))),
+                None => (awaited, Break(checked(&replica.app, false))),
+            }
+        })?;
+        let result = match begun {
             Continue((checked, view)) => checked(&view, true),
             Break(result) => result,
-        }
+        };
+        Ok(Provisional::new(result?, awaited))
     }
 
     /// The agreed time as this member estimates it now.

@@ -2,8 +2,8 @@
 
 use crate::agenda::{Agenda, TimerId, micros};
 use crate::backend_types::{BackendTypes, Outcome};
-use crate::context::Context;
-use crate::encoding::{encode_checked, fingerprint};
+use crate::context::{Context, Effects};
+use crate::encoding::{encode_checked, fingerprint, hash_of_reply};
 use crate::entry::{ClientAddress, Entry, Origin, ResultBuffers};
 use crate::entry::{failed, replied_in, succeeded_in};
 use crate::error::CallError;
@@ -15,12 +15,12 @@ use crate::sessions::{Fingerprint, Sessions};
 use crate::stored::{Stored, decode, foreign};
 use bytes::Bytes;
 use driftless_machine::Batch;
-use driftless_machine::internal::ReplyDigest;
+use driftless_machine::internal::OutcomeDigest;
 use driftless_machine::{Failure, Tick};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// The digest of the reply to a failed command. Programs may word its error differently.
+/// The digest of a failed command. Programs may word its error differently.
 const FAILED_DIGEST: u64 = 1;
 
 /// Everything that a snapshot contains.
@@ -83,8 +83,10 @@ pub(crate) type Inspect<A> = dyn Fn(Step<'_, A>) -> Result<(), MemberError> + Se
 /// The output of a batch, besides the new state.
 pub struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
-    /// The digests of the replies that `apply` has given.
-    pub(crate) digests: Vec<ReplyDigest>,
+    /// The digests of the commands and the timers.
+    pub(crate) digests: Vec<OutcomeDigest>,
+    /// The command or the tick that is being applied, numbered as in a [`Failure`].
+    command: Option<usize>,
     /// The batch ends early when its replies have used these up.
     pub(crate) reply_bytes_left: usize,
     /// If the batch is checked: a hash of the replies and the events, also of those of timers.
@@ -102,6 +104,7 @@ impl<A> Output<'_, A> {
         Self {
             replies: Vec::with_capacity(commands),
             digests: Vec::with_capacity(commands),
+            command: None,
             reply_bytes_left: usize::MAX,
             hash: is_checked.then_some(0),
             feed: None,
@@ -118,6 +121,21 @@ impl<A> Output<'_, A> {
         self.reply_bytes_left = usize::MAX;
         self.hash = self.hash.map(|_| 0);
         (self.feed, self.held) = (None, Some(Held::default()));
+    }
+
+    fn begin_command(&mut self, command: Option<usize>) {
+        self.command = command;
+        applying(command);
+    }
+
+    /// A call of `apply` has ended. Of a failed one, nothing else counts.
+    fn add_digest(&mut self, effects: Effects, hash_of_reply: u64) {
+        let (changes, reply) = if effects.has_failed {
+            (FAILED_DIGEST, 0)
+        } else {
+            (effects.changes, hash_of_reply.wrapping_add(effects.events))
+        };
+        self.digests.push(OutcomeDigest { command: self.command, changes, reply });
     }
 }
 
@@ -136,9 +154,11 @@ impl<A: BackendTypes> Replica<A> {
         assert!(output.replies.is_empty(), "the number of replies counts the applied commands");
         let Batch { commands: entries, context, .. } = *batch;
         self.version = self.version.max(context.version);
+        if context.discards_outcomes {
+            self.sessions.drop_replies(0);
+        }
 
-        let mut command = None;
-        applying(command);
+        output.begin_command(None);
         let applied = catching(|| {
             if let Some(tick) = context.tick {
                 self.apply_tick::<E>(tick, output)?;
@@ -148,15 +168,13 @@ impl<A: BackendTypes> Replica<A> {
                 let done = output.replies.len();
                 if let Some((number, (_, tick))) = later_ticks.next_if(|(_, it)| it.0 == done) {
                     // In a failure, the numbers of these ticks follow those of the commands.
-                    command = Some(entries.len() + number);
-                    applying(command);
+                    output.begin_command(Some(entries.len() + number));
                     self.apply_tick::<E>(*tick, output)?;
                     continue;
                 }
 
                 let Some(entry) = entries.get(done) else { return Ok(()) };
-                command = Some(done);
-                applying(command);
+                output.begin_command(Some(done));
                 let reply = self.apply_entry::<E>(entry, output)?;
                 output.reply_bytes_left = output.reply_bytes_left.saturating_sub(reply.len());
                 output.replies.push(reply);
@@ -166,6 +184,7 @@ impl<A: BackendTypes> Replica<A> {
                 }
             }
         });
+        let command = output.command;
         let applied = applied.unwrap_or_else(|message| {
             let is_command = command.is_some_and(|command| command < entries.len());
             let what = if is_command { "its command" } else { "a timer" };
@@ -188,8 +207,11 @@ impl<A: BackendTypes> Replica<A> {
         output.held.iter_mut().for_each(|held| held.marks.push((self.steps, self.agenda.stamp())));
         self.sessions.expire(micros(self.agenda.elapsed()));
         while let Some((timer, due)) = self.agenda.take_due() {
-            // No caller waits for the outcome.
-            let _ = self.step::<E>(due, (Some(timer), None), output)?;
+            let (outcome, effects) = self.step::<E>(due, (Some(timer), None), output)?;
+            output.add_digest(
+                effects,
+                outcome.ok().and_then(|it| hash_of_reply(&it).ok()).unwrap_or(0),
+            );
         }
         Ok(())
     }
@@ -209,19 +231,16 @@ impl<A: BackendTypes> Replica<A> {
                     return Ok(result);
                 }
                 let command = decode::<A, _>(Stored::Command, command, writer)?;
-                let encoded = match self.step::<E>(command, (None, origin), output)? {
+                let (outcome, effects) = self.step::<E>(command, (None, origin), output)?;
+                let encoded = match outcome {
                     Ok(reply) => replied_in(&reply, &mut output.buffers),
-                    Err(CommandError(why)) => Ok((failed(&CallError::Failed(why)), FAILED_DIGEST)),
+                    Err(CommandError(why)) => Ok((failed(&CallError::Failed(why)), 0)),
                 };
-                let result = match encoded {
-                    Ok((result, digest)) => {
-                        output.digests.push(ReplyDigest { command: output.replies.len(), digest });
-                        result
-                    }
-                    Err(why) => {
-                        failed(&CallError::ReplyLost(format!("its reply cannot be encoded: {why}")))
-                    }
-                };
+                let (result, hash) = encoded.unwrap_or_else(|why| {
+                    let why = format!("its reply cannot be encoded: {why}");
+                    (failed(&CallError::ReplyLost(why)), 0)
+                });
+                output.add_digest(effects, hash);
                 origin.inspect(|origin| self.sessions.record(*origin, fingerprint, result.clone()));
                 Ok(result)
             }
@@ -259,7 +278,7 @@ impl<A: BackendTypes> Replica<A> {
         command: A::Command,
         (timer, origin): (Option<TimerId>, Option<Origin>),
         output: &mut Output<'_, A>,
-    ) -> Result<Outcome<A>, MemberError> {
+    ) -> Result<(Outcome<A>, Effects), MemberError> {
         let mut context = Context {
             agenda: &mut self.agenda,
             version: self.version,
@@ -268,12 +287,14 @@ impl<A: BackendTypes> Replica<A> {
             feed: output.feed,
             held: output.held.as_mut().map(|held| &mut held.events),
             inspected: output.hash.map(|_| Vec::new()),
+            effects: Effects::default(),
         };
         let outcome = E::execute(&mut self.app, command, &mut context)?;
+        let effects = context.effects;
         let events = &context.inspected.unwrap_or_default();
         self.steps += 1;
         self.has_begun = true;
-        let Some(sum) = &mut output.hash else { return Ok(outcome) };
+        let Some(sum) = &mut output.hash else { return Ok((outcome, effects)) };
         let hash = outcome.as_ref().map_or(FAILED_DIGEST, |reply| fingerprint(reply).unwrap_or(0));
         let emitted = events.iter().map(|it| (&it.topic, it.content.as_ref().map(|it| it.1).ok()));
         *sum = fingerprint(&(*sum, hash, emitted.collect::<Vec<_>>()))?;
@@ -297,6 +318,6 @@ impl<A: BackendTypes> Replica<A> {
                 check_encodings,
             })?;
         }
-        Ok(outcome)
+        Ok((outcome, effects))
     }
 }

@@ -207,7 +207,12 @@ impl Sessions {
             session.requests.remove(&sequence);
             session.floor = session.floor.max(sequence + 1);
         }
-        while self.reply_bytes > REPLY_BYTES_MAX
+        self.drop_replies(REPLY_BYTES_MAX);
+    }
+
+    /// Drops the oldest replies, until at most `bytes_max` remain.
+    pub(crate) fn drop_replies(&mut self, bytes_max: usize) {
+        while self.reply_bytes > bytes_max
             && let Some((key, record)) = self.records.range_mut(self.replies_from..).next()
         {
             self.reply_bytes -= std::mem::take(&mut record.2).len();

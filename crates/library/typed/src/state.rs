@@ -2,6 +2,7 @@
 
 use crate::agenda::AgreedTime;
 use crate::backend_types::BackendTypes;
+use crate::confirmation::{AwaitedStep, Gate};
 use crate::entry::ClientAddress;
 use crate::error::{CallError, unavailable};
 use crate::failures::MemberError;
@@ -22,6 +23,7 @@ pub struct State<A: BackendTypes> {
     /// A thread holds this while it waits for `replica`, whose readers could otherwise delay a command for ever.
     turn: Mutex<()>,
     pub(crate) feed: Arc<Feed>,
+    pub(crate) gate: Arc<Gate>,
     pub(crate) facts: Mutex<Facts>,
 }
 
@@ -57,8 +59,8 @@ impl Drop for Reading {
 
 impl<A: BackendTypes> State<A> {
     pub(crate) fn new(replica: Replica<A>) -> Self {
-        let (turn, feed, facts) = Default::default();
-        Self { replica: RecursiveRwLock::new(Ok(replica)), turn, feed, facts }
+        let (turn, feed, gate, facts) = Default::default();
+        Self { replica: RecursiveRwLock::new(Ok(replica)), turn, feed, gate, facts }
     }
 
     pub(crate) fn read<T>(&self, read: impl FnOnce(&Replica<A>) -> T) -> Result<T, CallError> {
@@ -73,6 +75,18 @@ impl<A: BackendTypes> State<A> {
     pub(crate) fn write(&self) -> RecursiveRwLockWriteGuard<'_, Result<Replica<A>, MemberError>> {
         let _turn = self.turn.lock();
         self.replica.write()
+    }
+
+    /// Like [`Self::write`], for a state from a snapshot or from the disk.
+    pub(crate) fn replace(&self) -> RecursiveRwLockWriteGuard<'_, Result<Replica<A>, MemberError>> {
+        let locked = self.write();
+        self.gate.replace_state();
+        locked
+    }
+
+    /// What the result of a read of `replica` must wait for.
+    pub(crate) fn awaited_by(&self, replica: &Replica<A>) -> Option<AwaitedStep> {
+        if (A::RULES.confirms_outcomes)() { self.gate.awaited(replica.steps) } else { None }
     }
 }
 

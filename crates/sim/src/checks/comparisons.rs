@@ -54,7 +54,12 @@ fn settle_group(system: &mut System<'_>, group: GroupId) -> bool {
     let count = |state: u64| vouching().filter(|other| other.state == state).count();
     let has_majority = vouching().any(|member| 2 * count(member.state) > voters().count())
         && !members.iter().any(|member| member.sees_majority_of_copies);
-    let candidates: Vec<_> = members.iter().filter(|member| !member.is_known_to_differ).collect();
+    let mut candidates: Vec<_> =
+        members.iter().filter(|member| !member.is_known_to_differ).collect();
+    // A state that contradicts the log is the operator's last resort.
+    if candidates.iter().any(|member| member.comparison.replay_mismatch.is_none()) {
+        candidates.retain(|member| member.comparison.replay_mismatch.is_none());
+    }
     if !has_majority && let Some(chosen) = cluster.random.pick(&candidates) {
         operator.choose_state(cluster, chosen.replica);
     }

@@ -314,6 +314,7 @@ impl DirectClients {
                 RequestError::TimedOut
                 | RequestError::Stopped
                 | RequestError::ReplyLost
+                | RequestError::Unconfirmed
                 | RequestError::SessionLost,
             ) => ClientOutcome::Unknown,
             Answer::Refused(error) => {

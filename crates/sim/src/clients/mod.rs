@@ -216,7 +216,7 @@ impl<'a> Clients<'a> {
         }
     }
 
-    /// The state machine of a replica may have changed.
+    /// The state machine of a replica may have changed, or its state may be confirmed now.
     pub(crate) fn on_machine_change(&mut self, cluster: &mut Cluster<'_>, replica: Replica) {
         if let Some(ports) = self.groups.get_mut(&replica.group).and_then(GroupClients::ports) {
             ports.wake_port(cluster, replica.process);

@@ -22,8 +22,8 @@ use driftless_node::codec::Versions;
 use driftless_node::raft::{GroupId, NodeId, Time};
 use driftless_node::{Answer, ClientRequest, Lineage, Members, Node, RequestToken};
 use driftless_typed::{
-    Admitted, Budget, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember, Stage,
-    TICK_INTERVAL, Ticket,
+    Admitted, Budget, CallError, ClientAddress, Cursor, Limits, Origin, Port, PortMember,
+    Provisional, Stage, TICK_INTERVAL, Ticket,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -65,7 +65,8 @@ struct SimPort {
     writing: BTreeSet<u64>,
     /// The numbers of the pipes that are frozen, or that the port has closed.
     deaf: BTreeSet<u64>,
-    runs_query: bool,
+    /// The answer of the query that runs.
+    running_query: Option<Provisional<Bytes>>,
 }
 
 /// Whether clients that wait at a port have events.
@@ -189,15 +190,17 @@ impl SimPort {
         let Some(Query { ticket, encoded: query, .. }) = self.port.next_query(now, member) else {
             return;
         };
-        self.runs_query = true;
 
-        let mut answer = Vec::from(member.app.count_steps(&member.reader));
-        answer.resize(answer.len().max(query.len() * ANSWER_BYTES), 0);
+        self.running_query = Some(member.app.count_steps(&member.reader).map(|answer| {
+            let mut answer = Vec::from(answer);
+            answer.resize(answer.len().max(query.len() * ANSWER_BYTES), 0);
+            answer.into()
+        }));
         let takes_us = match greed {
             Some(random) if !query.is_empty() => random.below(200_000),
             _ => 1,
         };
-        work.later.push((takes_us, PortEvent::QueryDone(ticket, answer.into())));
+        work.later.push((takes_us, PortEvent::QueryDone(ticket)));
     }
 
     fn write_to(
@@ -285,13 +288,21 @@ impl Ports<'_> {
         if self.open.contains_key(&process) {
             return;
         }
-        let (connections, tickets, has_events, writing, deaf, runs_query) = Default::default();
+        let (connections, tickets, has_events, writing, deaf, running_query) = Default::default();
         let budget =
             Budget::new(if self.has_greedy_clients { SMALL_BUDGET_BYTES } else { Budget::BYTES });
         let waker = Arc::<HasEvents>::clone(&has_events).into();
         let port = Port::new(self.limits, budget.clone(), waker);
-        let port =
-            SimPort { port, connections, tickets, has_events, budget, writing, deaf, runs_query };
+        let port = SimPort {
+            port,
+            connections,
+            tickets,
+            has_events,
+            budget,
+            writing,
+            deaf,
+            running_query,
+        };
         self.open.insert(process, port);
         cluster.after(0, self.event(process, PortEvent::Tick));
     }
@@ -322,7 +333,9 @@ impl Ports<'_> {
 
     /// Commands wait while a query runs, and while the budget is full.
     pub(super) fn blocks_apply(&self, process: Process) -> bool {
-        self.open.get(&process).is_some_and(|port| port.runs_query || port.budget.is_full())
+        self.open
+            .get(&process)
+            .is_some_and(|port| port.running_query.is_some() || port.budget.is_full())
     }
 
     pub(super) fn on_port_event(
@@ -365,9 +378,10 @@ impl Ports<'_> {
                 sim.port.answered(now, ticket, answer, &mut member);
             }
             PortEvent::Written(id) => member.woken.extend(sim.writing.take(&id)),
-            PortEvent::QueryDone(ticket, answer) => {
-                (sim.runs_query, member.has_queries) = (false, true);
-                sim.port.query_done(now, ticket, Ok(answer), &mut member);
+            PortEvent::QueryDone(ticket) => {
+                let answer = sim.running_query.take().expect("the query has begun");
+                member.has_queries = true;
+                sim.port.query_done(now, ticket, answer.map(Ok), &mut member);
             }
             PortEvent::Arrives(pipe, _) if sim.deaf.contains(&pipe.number) => {}
             PortEvent::Arrives(pipe, bytes) => {

@@ -236,6 +236,7 @@ impl Cluster<'_> {
                     | Report::StateDiffers { .. }
                     | Report::StatesUndecided { .. }
                     | Report::ChoiceNeeded
+                    | Report::OutcomesDiscarded { .. }
                     | Report::ReplayMismatch { .. } => true,
                     _ => false,
                 };

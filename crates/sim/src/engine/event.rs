@@ -265,7 +265,7 @@ pub(crate) enum PortEvent {
     HasEvents,
     /// A slow client has read the last output of the connection with this ID.
     Written(u64),
-    QueryDone(Ticket, Bytes),
+    QueryDone(Ticket),
     /// Bytes of a client; none if it has closed the connection. The first bytes open it.
     Arrives(Pipe, Bytes),
     Answered(Ticket, Result<Bytes, RequestError>),

@@ -6,7 +6,7 @@ use crate::random::Random;
 use bytes::Bytes;
 use driftless_node::codec::Versions;
 use driftless_node::raft::NodeId;
-use driftless_typed::{Admitted, CallError, ClientAddress, Cursor, Done, Origin};
+use driftless_typed::{Admitted, CallError, ClientAddress, Cursor, Done, Origin, Provisional};
 
 /// The operations of a typed state machine that the clients and the ports need.
 pub(crate) trait RemoteApp {
@@ -15,7 +15,7 @@ pub(crate) trait RemoteApp {
     fn admit(&self, command: &[u8], origin: Origin) -> Result<Admitted, CallError>;
     fn announced(&self, reader: &AnyReader, member: NodeId) -> Option<ClientAddress>;
     /// The result of every query: the number of commands and timers that the member has applied.
-    fn count_steps(&self, reader: &AnyReader) -> Bytes;
+    fn count_steps(&self, reader: &AnyReader) -> Provisional<Bytes>;
     fn cursor(&self, reader: &AnyReader, topic: &[u8], after: Option<u64>) -> Cursor;
     fn with_events(&self, read: &mut dyn FnMut(&EventLog));
     /// A member has applied an agreement on these versions.

@@ -100,9 +100,6 @@ impl System<'_> {
     }
 
     fn complete_job(&mut self, process: Process, done: JobDone) -> Check {
-        if let Some(group) = self.cluster.host(process).core.group_in(done.slot()) {
-            self.clients.on_machine_change(&mut self.cluster, Replica { process, group });
-        }
         self.cluster.complete_job(process, done)?;
         self.flush_soon(process)
     }

@@ -192,6 +192,7 @@ impl System<'_> {
         self.cluster.check_leases(replica, elected)?;
         check_transfer_target(&self.cluster, replica)?;
         ChangedPrograms::observe(&mut self.cluster, replica);
+        self.clients.on_machine_change(&mut self.cluster, replica);
         let is_under_load = elected && self.clients.pending_count() > 0;
         self.cluster.count_step(replica, elected, is_under_load);
         Ok(())

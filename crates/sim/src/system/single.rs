@@ -4,7 +4,6 @@ use crate::engine::event::{Input, SimEvent, SingleWork, ToProcess};
 use crate::engine::network::Process;
 use crate::property::Check;
 use crate::system::{APPLY_RETRY_US, System};
-use driftless_node::SnapshotDone;
 use driftless_node::{Action, Event, StopReason};
 
 impl System<'_> {
@@ -55,13 +54,7 @@ impl System<'_> {
     }
 
     fn handle(&mut self, process: Process, event: Event) -> Check {
-        let wakes_port =
-            matches!(event, Event::Applied(_) | Event::Snapshot(SnapshotDone::Loaded { .. }));
         let actions = self.cluster.step_node(process, event);
-        if wakes_port {
-            let replica = self.cluster.main_replica(process);
-            self.clients.on_machine_change(&mut self.cluster, replica);
-        }
         self.after_step(process, actions)?;
         self.flush_soon(process)
     }

@@ -93,7 +93,7 @@ const EVENTS: [&str; 6] = [
     "the state of",
     "the replay of",
     "PrepareStop",
-    "replays the log to another state",
+    "has computed other results than a majority",
     "of the majority again",
     "ChooseState",
 ];

@@ -11,6 +11,7 @@ mod majority;
 mod mutations;
 mod neighbours;
 mod outages;
+mod outcomes;
 mod scenarios;
 mod simulations;
 mod slow_applies;

@@ -6,6 +6,7 @@ mod data_errors;
 mod files;
 mod migrations;
 mod ordinary_sql;
+mod outcomes;
 mod queries;
 mod released;
 mod simulated;

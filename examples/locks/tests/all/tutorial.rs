@@ -81,7 +81,7 @@ async fn main() -> Result<(), Box<dyn Error>> {
             .members(peers)
             .listen_for_clients(format!("127.0.0.1:800{id}"))
             .start()?;
-        return Ok(member.wait().await?);
+        return Ok(member.run_until_signal().await?);
     }
     let queue = Client::<Queue>::connect("queue", clients).await?;
     match arguments[..] {

@@ -2,50 +2,67 @@
 //! tasks in the leader's process.
 //!
 //!     sqlite inserts [ROUNDS]
+//!     sqlite distant [ROUNDS]
 //!     sqlite large MEGABYTES [ROUNDS]
 //!
 //! The program of the package in `hiqlite/` must be in the same folder.
 
 mod member;
+mod relay;
 mod with_driftless;
 
 use driftless_harness::Cluster;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-const SYSTEMS: [&str; 3] = ["driftless", "hiqlite-synced", "hiqlite"];
+const SYSTEMS: [&str; 4] = ["driftless-unconfirmed", "driftless", "hiqlite-synced", "hiqlite"];
+
+/// The round trip between distant members.
+const ROUND_TRIP: Duration = Duration::from_millis(2);
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let number = |text: &str| text.parse::<u64>().expect("a number");
+    let rounds = |rest: &[&str]| rest.first().map_or(3, |it| number(it));
     match arguments[..] {
-        ["member", "driftless", id, peers, _, is_replacement] => {
+        ["member", system, id, peers, listen, is_replacement] => {
             let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-            let started = with_driftless::start(number(id), peers, is_replacement == "true");
-            member::answer(&runtime, started);
+            let id = number(id);
+            let is_replacement = is_replacement == "true";
+            if system == "driftless" {
+                let started = with_driftless::start::<true>(id, peers, listen, is_replacement);
+                member::answer(&runtime, started);
+            } else {
+                let started = with_driftless::start::<false>(id, peers, listen, is_replacement);
+                member::answer(&runtime, started);
+            }
         }
-        ["inserts"] => compare(3, &SYSTEMS, inserts),
-        ["inserts", rounds] => compare(number(rounds), &SYSTEMS, inserts),
-        ["large", size] => compare(3, &SYSTEMS[..2], |it| large(it, number(size))),
-        ["large", size, rounds] => {
-            compare(number(rounds), &SYSTEMS[..2], |it| large(it, number(size)))
+        ["inserts", ref rest @ ..] => compare(rounds(rest), &SYSTEMS, false, inserts),
+        ["distant", ref rest @ ..] => compare(rounds(rest), &SYSTEMS[..2], true, inserts),
+        ["large", size, ref rest @ ..] => {
+            compare(rounds(rest), &SYSTEMS[1..3], false, |it| large(it, number(size)));
         }
-        _ => eprintln!("usage: sqlite inserts [ROUNDS] | sqlite large MEGABYTES [ROUNDS]"),
+        _ => eprintln!("usage: sqlite inserts|distant [ROUNDS] | sqlite large MEGABYTES [ROUNDS]"),
     }
 }
 
 type Figures = Vec<(String, f64)>;
 
 /// Lets the systems take turns, and prints the median of each figure.
-fn compare(rounds: u64, systems: &[&'static str], measure: impl Fn(&mut Members) -> Figures) {
+fn compare(
+    rounds: u64,
+    systems: &[&'static str],
+    is_distant: bool,
+    measure: impl Fn(&mut Members) -> Figures,
+) {
     let only = std::env::var("SYSTEMS").ok();
     let is_chosen =
         |system: &&str| only.as_ref().is_none_or(|only| only.split(',').any(|it| it == *system));
     let systems: Vec<&str> = systems.iter().copied().filter(is_chosen).collect();
     let (mut names, mut results) = (Vec::new(), BTreeMap::<_, Vec<f64>>::new());
     for system in (0..rounds).flat_map(|_| &systems) {
-        for (name, figure) in measure(&mut Members::start(system)) {
+        for (name, figure) in measure(&mut Members::start(system, is_distant)) {
             eprintln!("{system}: {name}: {figure:.1}");
             if !names.contains(&name) {
                 names.push(name.clone());
@@ -109,11 +126,16 @@ fn large(members: &mut Members, megabytes: u64) -> Figures {
 struct Members {
     system: &'static str,
     cluster: Cluster,
+    /// Whether a relay has the address of each member, which listens at its address for clients instead.
+    is_distant: bool,
 }
 
 impl Members {
-    fn start(system: &'static str) -> Self {
-        let mut members = Self { system, cluster: Cluster::of(3) };
+    fn start(system: &'static str, is_distant: bool) -> Self {
+        let mut members = Self { system, cluster: Cluster::of(3), is_distant };
+        for member in members.cluster.members().iter().filter(|_| is_distant) {
+            relay::start(&member.peer_address, member.client_address.clone(), ROUND_TRIP / 2);
+        }
         (1..=3).for_each(|id| members.start_member(id, false));
         members.ask_leader("create");
         members.ask_leader("insert 8 1");
@@ -121,13 +143,19 @@ impl Members {
     }
 
     fn start_member(&mut self, id: usize, is_replacement: bool) {
-        let (peers, clients) = (self.cluster.peers(), self.cluster.clients());
-        let arguments =
-            ["member", self.system, &id.to_string(), &peers, &clients, &is_replacement.to_string()];
         let mut program = std::env::current_exe().expect("this program");
-        if self.system != "driftless" {
+        let own_addresses = if !self.system.starts_with("driftless") {
             program.set_file_name("hiqlite-member");
-        }
+            self.cluster.clients()
+        } else if self.is_distant {
+            self.cluster.member(id).client_address.clone()
+        } else {
+            self.cluster.member(id).peer_address.clone()
+        };
+
+        let (id_text, peers) = (id.to_string(), self.cluster.peers());
+        let arguments =
+            ["member", self.system, &id_text, &peers, &own_addresses, &is_replacement.to_string()];
         let command = self.cluster.command(program, &arguments);
         self.cluster.start_interactive(id, command);
     }

@@ -1,12 +1,12 @@
-//! The table on Driftless, with default options.
+//! The table on Driftless, with default options, or without confirmed outcomes.
 
 use crate::member::{FILL, INSERT, LAST_ROW, SCHEMA, SELECT, System};
 use driftless::{Builder, Handle, NodeId, Role, Typed};
 use driftless_sqlite::{Context, Result, Sql, SqlApp, Sqlite};
 
-pub(crate) struct Items;
+pub(crate) struct Items<const CONFIRMS: bool>;
 
-impl SqlApp for Items {
+impl<const CONFIRMS: bool> SqlApp for Items<CONFIRMS> {
     type Command = (String, bool);
     type Reply = usize;
 
@@ -15,16 +15,25 @@ impl SqlApp for Items {
     fn apply(sql: &Sql, (value, fills): (String, bool), _: &mut Context<Self>) -> Result<usize> {
         Ok(sql.execute(if fills { FILL } else { INSERT }, [value])?)
     }
+
+    fn confirms_outcomes() -> bool {
+        CONFIRMS
+    }
 }
 
-pub(crate) fn start(id: u64, peers: &str, is_replacement: bool) -> Handle<Typed<Sqlite<Items>>> {
+pub(crate) fn start<const CONFIRMS: bool>(
+    id: u64,
+    peers: &str,
+    listen: &str,
+    is_replacement: bool,
+) -> Handle<Typed<Sqlite<Items<CONFIRMS>>>> {
     let builder = Builder::new(NodeId(id), "items", id.to_string(), Typed::new());
-    let builder = builder.members(peers.split(',')).readmit_lost_disks();
+    let builder = builder.members(peers.split(',')).listen(listen).readmit_lost_disks();
     let builder = if is_replacement { builder.replace_lost_disk() } else { builder };
     builder.start().expect("the member starts").handle()
 }
 
-impl System for Handle<Typed<Sqlite<Items>>> {
+impl<const CONFIRMS: bool> System for Handle<Typed<Sqlite<Items<CONFIRMS>>>> {
     async fn leads(&self) -> bool {
         self.status().role == Role::Leader
     }

@@ -104,7 +104,7 @@ async fn ten_thousand_waiters_of_one_client_add_no_entries_and_hold_up_no_call()
     let member = members.start(1, |port| port);
     let client = connect(&members.clients[0]).await;
     client.call(Command::Add(1)).await.unwrap();
-    let steps = || steps_of(member.handle().reader());
+    let steps = || steps_of(member.handle().reader()).if_confirmed().ok().flatten();
     let (mut subscribing, mut waiting, before) = (JoinSet::new(), JoinSet::new(), steps());
     for number in 0..10_000 {
         let client = client.clone();

@@ -182,6 +182,7 @@ fn membership_frames() -> Vec<PeerFrame> {
     let first = Position::new(3, 7);
     frames.extend(given.map(|given| PeerFrame::GiveEntries { first, given }));
     frames.extend(leader_request_frames());
+    frames.extend(outcome_frames());
     frames.extend(answers.map(|answer| PeerFrame::ChangeAnswer { request: 7, answer }));
     frames
 }
@@ -198,6 +199,17 @@ fn leader_request_frames() -> [PeerFrame; 2] {
         (2, Err(LeaderRequestRefusal::HandlerFailed)),
     ];
     [PeerFrame::LeaderRequests { requests }, PeerFrame::LeaderReplies { replies }]
+}
+
+fn outcome_frames() -> [PeerFrame; 2] {
+    let hash = crate::OutcomeHash { at: Index(9), changes: 1, replies: u64::MAX, program: Some(2) };
+    let outcomes = Outcomes {
+        own: Some(hash),
+        confirmed: Some(crate::OutcomeHash { program: None, ..hash }),
+        has_callers: true,
+        ..Outcomes::default()
+    };
+    [outcomes, Outcomes { contradicts: true, ..Outcomes::default() }].map(PeerFrame::Outcomes)
 }
 
 fn joined(frame: &PeerFrame) -> Vec<u8> {

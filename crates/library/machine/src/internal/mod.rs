@@ -1,8 +1,10 @@
 //! The internal interface of `Typed` and the server's store to the node. It may change in any version.
 
 mod checkpoint;
+mod outcomes;
 
 pub use checkpoint::{Checkpoint, CheckpointFiles, Conversion, Converter, Forkable, Release};
+pub use outcomes::{OutcomeDigest, UnconfirmedState};
 
 use crate::StateMachine;
 use crate::batch::{AppliedPosition, Batch};
@@ -16,7 +18,7 @@ pub const KEPT_REPLY_BYTES_MAX: usize = 64 << 10;
 /// The further abilities of a state machine. The default has those of a machine that a user writes.
 #[expect(clippy::struct_excessive_bools, reason = "the abilities are independent")]
 pub struct Abilities<M: StateMachine> {
-    /// Applies a batch, and hashes its replies.
+    /// Applies a batch, and hashes its outcomes.
     pub apply: fn(&mut M, &Batch<'_>) -> Replies,
     /// Whether a batch may continue beyond a tick. Otherwise, each tick begins a batch. For a failure in a later tick,
     /// `Failure::command` is the number of commands plus the index of the tick.
@@ -28,6 +30,13 @@ pub struct Abilities<M: StateMachine> {
     pub initial_command: fn(&M) -> Option<Bytes>,
     /// The member runs in a test, so the state machine may make slow checks. It reports their findings as a failure.
     pub enable_checks: fn(&mut M),
+
+    /// Whether replies wait until a majority has the same outcome.
+    pub confirms_outcomes: bool,
+    /// Whether the outcomes cover each change of the state, and not only the replies and the events.
+    pub hashes_changes: bool,
+    /// The current state, if it shows no events and no results of queries until it is confirmed.
+    pub unconfirmed_state: fn(&M) -> Option<Box<dyn UnconfirmedState>>,
 
     /// Whether the state machine keeps its files where `use_directory` says. A host then refuses it.
     pub needs_directory: bool,
@@ -60,6 +69,9 @@ impl<M: StateMachine> Default for Abilities<M> {
             takes_any_bytes: true,
             initial_command: |_| None,
             enable_checks: |_| {},
+            confirms_outcomes: false,
+            hashes_changes: false,
+            unconfirmed_state: |_| None,
             needs_directory: false,
             needs_verified_snapshot: true,
             may_repeat_sync: false,
@@ -82,8 +94,8 @@ pub type Metric = (&'static str, &'static str, f64);
 pub struct Replies {
     /// One for each command, in order; or fewer, if the batch has ended early.
     pub bytes: Vec<Bytes>,
-    /// The hashes of those that the members compare, in the same order.
-    pub digests: Vec<ReplyDigest>,
+    /// The hashes of the outcomes, in the order of the log.
+    pub digests: Vec<OutcomeDigest>,
 }
 
 impl Replies {
@@ -92,20 +104,11 @@ impl Replies {
         let mut digests = Vec::new();
         for (command, reply) in bytes.iter().enumerate() {
             if let Some(digest) = machine.reply_digest(reply) {
-                digests.push(ReplyDigest { command, digest });
+                digests.push(OutcomeDigest { command: Some(command), changes: 0, reply: digest });
             }
         }
         Self { bytes, digests }
     }
-}
-
-/// A hash of one reply.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ReplyDigest {
-    /// The command of the batch, counted from 0.
-    pub command: usize,
-    /// The hash.
-    pub digest: u64,
 }
 
 /// See [`Abilities::export`].

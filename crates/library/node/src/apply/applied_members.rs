@@ -7,6 +7,7 @@
 //! applied membership instead.
 
 use crate::apply::answers::{Sources, put_indexes, take_rows};
+use crate::apply::history::History;
 use crate::apply::owner::OWNER;
 use crate::apply::tally::{ComparisonEntry, Tally};
 use bytes::{BufMut, BytesMut};
@@ -45,6 +46,8 @@ pub(crate) struct AppliedMembers {
     tally: Tally,
     /// The members that have computed this state. Unlike the rest, they differ from member to member.
     sources: Sources,
+    /// The outcomes that have led to this state.
+    pub(crate) history: History,
 }
 
 impl AppliedMembers {
@@ -64,6 +67,11 @@ impl AppliedMembers {
     /// The member `me` applies the entries up to `last` to this state.
     pub(crate) fn add_source(&mut self, me: NodeId, last: Index) {
         self.sources.insert(me, last);
+    }
+
+    /// Whether [`AppliedMembers::copied_from`] has a member.
+    pub(crate) fn is_copy(&self, me: NodeId) -> bool {
+        self.sources.iter().any(|(source, last)| *source != me && *last > self.tally.agreed_at)
     }
 
     /// The other members that have computed the state of `me` since the last agreeing comparison.
@@ -152,6 +160,9 @@ impl AppliedMembers {
     /// Applies the entry at `at`, which is a step of a comparison.
     pub(crate) fn apply_comparison(&mut self, at: Index, entry: ComparisonEntry) {
         self.tally.apply(at, entry, &self.membership);
+        if let Some(choice) = self.tally.last_choice.filter(|choice| choice.entry == at) {
+            self.history.choose(at, choice.member);
+        }
         self.sources.retain(|_, last| *last > self.tally.agreed_at);
     }
 
@@ -220,6 +231,7 @@ impl AppliedMembers {
             self.agreed.put(out);
             if self.agreed.protocol >= Version::RELEASE_0_3 {
                 put_indexes(out, &self.sources);
+                self.history.put(out);
             }
             self.tally.put(out, self.agreed.protocol);
         }
@@ -242,11 +254,14 @@ impl AppliedMembers {
             removed.insert(NodeId(reader.u64("a removed member")?));
         }
         let agreed = if has_agreed { Versions::take(reader)? } else { Versions::default() };
-        let has_sources = agreed.protocol >= Version::RELEASE_0_3;
-        let sources = if has_sources { take_rows(reader, Index)? } else { Sources::new() };
+        let (sources, history) = if agreed.protocol >= Version::RELEASE_0_3 {
+            (take_rows(reader, Index)?, History::take(reader)?)
+        } else {
+            Default::default()
+        };
         let has_tally = agreed.protocol >= Version::COMPARISON;
         let tally =
             if has_tally { Tally::take(reader, agreed.protocol)? } else { Tally::default() };
-        Ok(Self { membership, founded, addresses, removed, agreed, tally, sources })
+        Ok(Self { membership, founded, addresses, removed, agreed, tally, sources, history })
     }
 }

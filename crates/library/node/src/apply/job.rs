@@ -1,13 +1,14 @@
 //! Applies a batch of committed commands to the state machine. Single members, hosts and the simulator share this code.
 
 use crate::apply::applied_members::AppliedMembers;
+use crate::apply::history::History;
 use crate::apply::sessions::{AdmittedCommand, Sessions};
 use crate::apply::sidecar;
 use crate::port::machine::{Condition, Machine};
 use bytes::Bytes;
-use driftless_machine::internal::Replies;
+use driftless_machine::internal::{OutcomeDigest, Replies};
 use driftless_machine::{AppliedPosition, Batch, BatchContext};
-use driftless_raft::Position;
+use driftless_raft::{Index, Position};
 use std::sync::Arc;
 
 /// A batch of commands for the state machine, in log order. It owns all its input, so it can run on any thread.
@@ -52,8 +53,45 @@ impl ApplyJob {
             through: AppliedPosition { term: self.through.term.0, index: self.through.index.0 },
             commands: &self.commands,
             context: &self.context,
-            sidecar: &|replies| self.sidecar.after(replies),
+            sidecar: &|replies| {
+                self.sidecar.after(replies, |history, _| {
+                    if !replies.is_empty() {
+                        history.skip_replies(self.through.index);
+                    }
+                })
+            },
+            sidecar_with_outcomes: &|replies, digests| {
+                self.sidecar.after(replies, |history, program| {
+                    self.sidecar.add_outcomes(history, digests, program);
+                })
+            },
         })
+    }
+}
+
+/// The entries to which the numbers in the results of a batch refer.
+#[derive(Debug)]
+pub(crate) struct BatchEntries {
+    first: Index,
+    /// The entries with the commands, and then those with the later ticks.
+    numbered: Vec<Index>,
+}
+
+impl BatchEntries {
+    pub(super) fn new(
+        first: Index,
+        admitted: &[AdmittedCommand],
+        later_ticks: impl Iterator<Item = Index>,
+    ) -> Self {
+        let commands = admitted.iter().filter(|it| it.is_fresh).map(|it| it.position.index);
+        let mut numbered = Vec::with_capacity(admitted.len());
+        numbered.extend(commands.chain(later_ticks));
+        Self { first, numbered }
+    }
+
+    /// The entry with a command or a later tick; without one, the first entry.
+    pub(crate) fn of(&self, command: Option<usize>) -> Index {
+        command.and_then(|command| self.numbered.get(command).copied()).unwrap_or(self.first)
     }
 }
 
@@ -64,11 +102,16 @@ pub(super) struct PendingSidecar {
     pub(super) admitted: Vec<AdmittedCommand>,
     pub(super) members: Arc<AppliedMembers>,
     pub(super) owner: Option<Arc<str>>,
+    /// The first entry of the batch.
+    pub(super) first: Index,
+    pub(super) later_ticks: Vec<Index>,
+    /// The version of the state machine, if the outcomes are hashed.
+    pub(super) program: Option<u32>,
 }
 
 impl PendingSidecar {
-    /// The sidecar as of the end of the batch.
-    fn after(&self, replies: &[Bytes]) -> Bytes {
+    /// The sidecar as of the end of the batch. `add_outcomes` gets the version of the state machine.
+    fn after(&self, replies: &[Bytes], add_outcomes: impl FnOnce(&mut History, u32)) -> Bytes {
         let mut sessions = Sessions::clone(&self.sessions);
         sessions.settle(&self.admitted, replies);
 
@@ -76,6 +119,17 @@ impl PendingSidecar {
         if let Some(owner) = &self.owner {
             members.set_owner(owner);
         }
+        if let Some(program) = self.program {
+            add_outcomes(&mut members.history, program);
+        }
         sidecar::encode(&sessions, &members)
+    }
+
+    fn add_outcomes(&self, history: &mut History, digests: &[OutcomeDigest], program: u32) {
+        let entries =
+            BatchEntries::new(self.first, &self.admitted, self.later_ticks.iter().copied());
+        for digest in digests {
+            history.add(entries.of(digest.command), digest, program);
+        }
     }
 }

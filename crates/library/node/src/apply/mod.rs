@@ -5,6 +5,7 @@ pub(crate) mod answers;
 pub(crate) mod applied_members;
 mod batch_ticks;
 pub(crate) mod handlers;
+pub(crate) mod history;
 pub(crate) mod job;
 pub(crate) mod owner;
 pub(crate) mod portable;
@@ -16,10 +17,10 @@ pub(crate) mod tally;
 
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::batch_ticks::BatchTicks;
-use crate::apply::job::{ApplyJob, PendingSidecar};
+use crate::apply::history::{History, OutcomeEntry, Restart};
+use crate::apply::job::{ApplyJob, BatchEntries, PendingSidecar};
 use crate::apply::sessions::{Admission, AdmittedCommand, Sessions};
 use crate::apply::tally::ComparisonEntry;
-use crate::comparison::replies::Summary;
 use crate::envelope::{Envelope, OpenSession, SessionId};
 use crate::port::StopReason;
 use crate::storage::cache::entry_cost;
@@ -55,6 +56,10 @@ pub(crate) struct Applier {
     members: Arc<AppliedMembers>,
     /// The text for the sidecars of batches: see `owner.rs`.
     pub(crate) owner: Option<Arc<str>>,
+    /// The version of the state machine, if the members compare its outcomes.
+    pub(crate) program: Option<u32>,
+    /// Whether the prepared batch discards the unconfirmed outcomes before it.
+    discards_outcomes: bool,
 }
 
 /// The part of a batch that has no replies yet.
@@ -91,8 +96,8 @@ pub(crate) struct Prepared {
     pub(crate) changes_members: bool,
     /// Whether there is a step of a comparison among the entries.
     pub(crate) has_comparison: bool,
-    /// The leaders' summaries of earlier replies.
-    pub(crate) summaries: Vec<Summary>,
+    /// The first entry, if it is about the outcomes.
+    pub(crate) outcome_entry: Option<OutcomeEntry>,
     /// The first entry that arrived without its data. Only witnesses may receive such entries.
     pub(crate) placeholder: Option<Position>,
 }
@@ -105,6 +110,8 @@ impl Applier {
             sessions: sessions.into(),
             members: members.into(),
             owner: None,
+            program: None,
+            discards_outcomes: false,
             target: applied.index,
             outstanding: None,
             ticks: BatchTicks::default(),
@@ -136,17 +143,23 @@ impl Applier {
         self.outstanding.is_some()
     }
 
-    /// The entry with a command of the current batch; without a command, its first entry.
-    pub(crate) fn entry_of(&self, command: Option<usize>) -> Index {
-        let found = command.and_then(|command| self.entries().nth(command));
-        found.unwrap_or(self.applied.index.next())
+    /// The entries of the current batch.
+    pub(crate) fn batch_entries(&self) -> BatchEntries {
+        let admitted = self.outstanding.as_ref().map_or(&[][..], |it| &it.admitted);
+        BatchEntries::new(self.applied.index.next(), admitted, self.ticks.later_entries())
     }
 
-    /// The entries with the commands of the current batch, and then those with its later ticks.
-    pub(crate) fn entries(&self) -> impl Iterator<Item = Index> {
-        let admitted = self.outstanding.iter().flat_map(|it| &it.admitted);
-        let commands = admitted.filter(|it| it.is_fresh).map(|it| it.position.index);
-        commands.chain(self.ticks.later_entries())
+    /// The version of the state machine, if the outcomes of the current batch are hashed.
+    pub(crate) fn hashing_program(&self) -> Option<u32> {
+        self.program.filter(|_| self.members.agreed().protocol >= Version::RELEASE_0_3)
+    }
+
+    pub(crate) fn history(&self) -> &History {
+        &self.members.history
+    }
+
+    pub(crate) fn history_mut(&mut self) -> &mut History {
+        &mut Arc::make_mut(&mut self.members).history
     }
 
     /// The Raft algorithm allows to apply the entries up to `last`.
@@ -231,6 +244,7 @@ impl Applier {
             later_ticks: self.ticks.later(),
             reply_bytes_max,
             awaited: Some(awaited.map(|(number, _)| number).collect()),
+            discards_outcomes: self.discards_outcomes,
         };
 
         let sidecar = PendingSidecar {
@@ -238,6 +252,9 @@ impl Applier {
             admitted: admitted.clone(),
             members: self.members.clone(),
             owner: self.owner.clone(),
+            first: self.applied.index.next(),
+            later_ticks: self.ticks.later_entries().collect(),
+            program: self.hashing_program(),
         };
         Some(Box::new(ApplyJob { through: *through, commands: commands.clone(), context, sidecar }))
     }
@@ -265,6 +282,7 @@ impl Applier {
             };
             self.begin_batch(through, admitted.split_off(next), commands.split_off(replies.len()));
             self.ticks.skip(replies.len());
+            self.discards_outcomes = false;
         }
 
         Arc::make_mut(&mut self.sessions).settle(&admitted, replies);
@@ -330,13 +348,14 @@ impl Applier {
             let tick = tick_in(entry);
             if prepared.entries == 0 {
                 self.ticks.begin(tick);
+                prepared.outcome_entry = OutcomeEntry::of(entry);
             } else if let Some(tick) = tick {
                 // A caller does not wait for commands that have arrived later than its own.
                 if has_own_command || !self.ticks.has_room() {
                     break;
                 }
                 self.ticks.add(tick, entry.position.index, prepared.commands.len());
-            } else if begins_batch(entry.kind) {
+            } else if begins_batch(entry) {
                 break;
             }
 
@@ -347,7 +366,6 @@ impl Applier {
             prepared.bytes += entry_cost(entry) as u64;
             match entry.kind {
                 EntryKind::Noop => {
-                    prepared.summaries.extend(Summary::decode(&entry.payload));
                     let Some(step) = ComparisonEntry::decode(&entry.payload) else { continue };
                     applied_members.apply_comparison(entry.position.index, step);
                     prepared.has_comparison = true;
@@ -398,14 +416,27 @@ impl Applier {
                 }
             }
         }
+        self.apply_outcome_entry(prepared.outcome_entry);
         prepared
+    }
+
+    /// Applies the first entry of a batch, if that is about the outcomes.
+    fn apply_outcome_entry(&mut self, entry: Option<OutcomeEntry>) {
+        self.discards_outcomes =
+            matches!(entry, Some(OutcomeEntry::Restart(Restart { discards: true, .. })));
+        if let Some(entry) = entry {
+            let index = self.applied.index.next();
+            let program = self.program;
+            self.history_mut().apply(index, entry, program);
+        }
     }
 }
 
 /// An entry that opens or ends sessions must begin a batch: see `sessions.rs`. So must an agreement on versions,
-/// because the state machine uses one version for all commands of a batch.
-fn begins_batch(kind: EntryKind) -> bool {
-    matches!(kind, EntryKind::Session | EntryKind::Membership | EntryKind::Versions)
+/// because the state machine uses one version for all commands of a batch. An entry about the outcomes needs all earlier ones.
+fn begins_batch(entry: &Entry) -> bool {
+    matches!(entry.kind, EntryKind::Session | EntryKind::Membership | EntryKind::Versions)
+        || OutcomeEntry::of(entry).is_some()
 }
 
 /// Applies an entry about members, addresses or versions. Returns whether it has changed anything.

@@ -252,6 +252,11 @@ impl Tally {
         data_voters(members).filter(|id| self.out_of_step.members.contains(id)).count()
     }
 
+    /// The digest of `member` in the current comparison.
+    pub(crate) fn digest_of(&self, member: NodeId) -> Option<u64> {
+        self.answers.digests.get(&member).copied()
+    }
+
     /// Whether `member` has a digest in the current comparison.
     pub(crate) fn has_digest_of(&self, member: NodeId) -> bool {
         self.answers.digests.contains_key(&member)

@@ -13,7 +13,7 @@
 //! | `schedule.rs` | decides when this member asks for a comparison |
 //! | `verdict.rs` | derives the results from the tally, and reports their changes |
 //! | `disputed_copy.rs` | delays a snapshot until the state that it replaces is in a file |
-//! | `replies.rs`, `suspicion.rs` | begin a comparison soon after members have answered differently |
+//! | `suspicion.rs` | limits the comparisons that different outcomes cause |
 //! | `replay_check.rs` | judges the replay of a starting member by the digests in its log |
 //! | `dispute.rs` | decides when a difference without a majority stops this member |
 //! | `absence.rs` | finds the members that take no part |
@@ -24,7 +24,6 @@ mod disputed_copy;
 pub(crate) mod handlers;
 mod job;
 pub(crate) mod replay_check;
-pub(crate) mod replies;
 mod schedule;
 mod suspicion;
 mod verdict;
@@ -36,6 +35,7 @@ pub use verdict::Comparison;
 use crate::apply::answers::void_digest;
 use crate::apply::applied_members::AppliedMembers;
 use crate::apply::tally::ComparisonEntry;
+use crate::outcomes::Confirmation;
 use crate::port::{Action, Report};
 use absence::Attendance;
 use dispute::Dispute;
@@ -43,7 +43,6 @@ use disputed_copy::DisputedCopy;
 use driftless_machine::Snapshot;
 use driftless_raft::{Index, NodeId, Time};
 use job::JobResult;
-use replies::Doubt;
 use schedule::Schedule;
 use std::io;
 use suspicion::Suspicion;
@@ -115,9 +114,21 @@ impl Comparer {
         !matches!(self.dispute, Dispute::Unknown)
     }
 
-    /// The replay has given another state at entry `at` than the log records.
-    pub(crate) fn refute_replay(&mut self, at: Index) {
+    /// The state at entry `at` contradicts that of a majority. Returns false if that was known.
+    pub(crate) fn refute(&mut self, at: Index) -> bool {
+        if self.verdict.replay_mismatch.is_some() {
+            return false;
+        }
         self.verdict.replay_mismatch = Some(at);
+
+        // The repair begins with a comparison.
+        self.schedule.make_due();
+        self.schedule.end_pause();
+        true
+    }
+
+    pub(crate) fn set_confirmation(&mut self, confirmation: Confirmation) {
+        self.verdict.confirmation = confirmation;
     }
 
     /// The operator has chosen the state of this member. The next comparison records it.
@@ -126,14 +137,15 @@ impl Comparer {
         self.schedule.make_due();
     }
 
-    /// A summary of the replies up to entry `last` calls for a comparison, unless there has been one since.
-    pub(crate) fn doubt(&mut self, doubt: Doubt, last: Index) {
-        if self.joined > Some(last) {
+    /// Members had different outcomes up to entry `at`. That calls for a comparison, unless there has been one since.
+    pub(crate) fn doubt(&mut self, at: Index, is_urgent: bool) {
+        if self.joined > Some(at) {
             return;
         }
-        match doubt {
-            Doubt::Differs => self.suspicion.raise(),
-            Doubt::Incomplete => self.schedule.make_due(),
+        self.suspicion.raise();
+        if is_urgent {
+            self.schedule.make_due();
+            self.schedule.end_pause();
         }
     }
 
@@ -291,7 +303,10 @@ impl Comparer {
     ) -> ComparisonEntry {
         self.schedule.propose_at = retry_at;
         match self.stage {
-            ComparisonStage::Reporting { at, digest } => {
+            ComparisonStage::Reporting { at, mut digest } => {
+                if self.verdict.replay_mismatch.is_some() {
+                    digest = void_digest(member);
+                }
                 ComparisonEntry::Digest { at, member, digest, sources: members.copied_from(member) }
             }
             _ => ComparisonEntry::Begin { after: members.tally().at },

@@ -4,6 +4,7 @@ use super::dispute::{ConnectedVoter, Dispute};
 use super::suspicion::Suspicion;
 use super::{Comparer, ComparisonStage};
 use crate::apply::applied_members::AppliedMembers;
+use crate::outcomes::Confirmation;
 use crate::port::{Action, Report};
 use driftless_raft::{Index, NodeId};
 use std::collections::BTreeSet;
@@ -21,8 +22,8 @@ pub struct Comparison {
     /// Whether that is so although every connected voter has answered. This member then refuses requests, until a further
     /// voter makes a majority, or the operator chooses a state.
     pub needs_choice: bool,
-    /// The entry at which the replay of this member has given another state than the log records. This member refuses
-    /// requests, until it has the state of a majority, or the operator chooses its state.
+    /// The entry at which this member has computed another outcome or state than a majority had, in a replay or later. This
+    /// member refuses requests, until it has the state of another member, or the operator chooses its state.
     pub replay_mismatch: Option<Index>,
     /// Whether a majority has had the state of this member in a comparison since its start.
     pub is_confirmed: bool,
@@ -34,6 +35,8 @@ pub struct Comparison {
     pub absent: BTreeSet<NodeId>,
     /// Whether this member is absent because a majority has applied other entries. It then refuses requests, and must be replaced.
     pub has_other_history: bool,
+    /// Whether replies wait until a majority has the same outcome.
+    pub confirmation: Confirmation,
 }
 
 impl Comparer {
@@ -96,6 +99,7 @@ impl Comparer {
             found_at: if has_difference { old.found_at.or(Some(tally.at)) } else { None },
             absent: self.attendance.absent(me, is_confirmed, members),
             has_other_history: !membership.is_witness(me) && tally.has_other_history(membership),
+            confirmation: old.confirmation,
         }
     }
 
@@ -119,7 +123,7 @@ impl Comparer {
 
     /// Different replies after a snapshot was loaded are the sign of a field that the snapshot lacks.
     fn blame_restore(&self, actions: &mut Vec<Action>) {
-        if self.was_restored && self.has_reply_digests && self.verdict.replay_mismatch.is_none() {
+        if self.was_restored && self.has_reply_digests {
             actions.push(Action::Report(Report::DiffersAfterRestore));
         }
     }

@@ -58,6 +58,10 @@ impl Node {
                     self.applier.applied().index,
                 ));
             }
+            // Replies wait until a follower has applied their commands, so its commit index must not be late.
+            Effect::Send { to, message } if self.outcomes.delays_replies() => {
+                self.peers.send(to, &PeerFrame::Raft(message), actions);
+            }
             Effect::Send { to, message } => {
                 for message in
                     self.replication.notices.send(to, message, moment.now).into_iter().flatten()

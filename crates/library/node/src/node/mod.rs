@@ -99,6 +99,7 @@ impl Node {
         self.advance_joining(moment, actions);
         self.agree_on_versions(moment, actions);
         self.advance_comparison(moment, actions);
+        self.advance_outcomes(moment, actions);
         self.report_refusal(moment.now, actions);
 
         self.flush_requests(moment, actions);
@@ -153,6 +154,7 @@ impl Node {
             self.storage.stalls.deadline(self.raft.role()),
             self.replication.notices.deadline(),
             self.comparison_deadline(),
+            self.outcomes.deadline,
             self.tick_deadline(),
             self.peers.search_deadline(),
             self.leadership_deadline(),
@@ -269,6 +271,7 @@ impl Node {
         self.review_leadership(moment, actions);
         self.look_for_members(moment.now, actions);
         self.advance_comparison(moment, actions);
+        self.advance_outcomes(moment, actions);
         self.advance_stop(moment.now, actions);
 
         if self.lifecycle.housekeeping_at.is_some_and(|at| at <= moment.now) {
@@ -282,6 +285,7 @@ impl Node {
         self.changes.mark_due();
         self.peers.mark_due();
         self.requests.expire(moment.now, self.raft.leader().is_some(), actions);
+        self.outcomes.held.expire(moment.now, actions);
 
         if self.snapshots.end_pause(moment.now) {
             self.advance_state_machine(actions);
@@ -340,6 +344,7 @@ impl Node {
             actions.extend(self.changes.removed(self.raft.id()).into_iter().map(answer));
         }
         self.requests.stop(actions);
+        self.outcomes.held.refuse(RequestError::Stopped, actions);
         self.choices.refuse(RequestError::Stopped, actions);
         self.answer_stop_requests(&Answer::Refused(RequestError::Stopped), actions);
         refuse_all(self.changes.stop(RequestError::Stopped), actions);

@@ -175,7 +175,10 @@ impl Node {
 
     /// Whether requests wait for their answers.
     pub fn has_requests(&self) -> bool {
-        !self.requests.is_idle() || !self.changes.is_idle() || !self.choices.is_empty()
+        !self.requests.is_idle()
+            || self.outcomes.held.has_replies()
+            || !self.changes.is_idle()
+            || !self.choices.is_empty()
     }
 
     /// Whether this member knows a leader, and has applied the log up to its own start.

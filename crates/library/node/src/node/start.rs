@@ -7,7 +7,6 @@ use crate::apply::sessions::Sessions;
 use crate::apply::{Applier, sidecar};
 use crate::comparison::Comparer;
 use crate::comparison::handlers::choices::Choices;
-use crate::comparison::replies::RecentReplies;
 use crate::leadership::Leadership;
 use crate::leadership::apply_watch::SlowApply;
 use crate::leadership::elections::Elections;
@@ -15,6 +14,7 @@ use crate::membership::Changes;
 use crate::node::lifecycle::Lifecycle;
 use crate::node::sharing::Sharing;
 use crate::node::steps::Steps;
+use crate::outcomes::Confirmer;
 use crate::peers::Peers;
 use crate::port::{Action, LogJob, NodeOptions, StartError};
 use crate::replication::Replication;
@@ -113,7 +113,7 @@ impl Node {
             turns: Turns::new(&options.raft),
             comparer: Comparer::default(),
             replay_check: None,
-            replies: RecentReplies::default(),
+            outcomes: Confirmer::default(),
             choices: Choices::default(),
             timekeeper: Timekeeper::default(),
             elections: Elections::default(),
@@ -125,7 +125,6 @@ impl Node {
         };
         node.applier.owner = Some(owner.into());
         node.lifecycle.replaces_foreign_state = has_foreign_state;
-        node.replies.restart(applied.index);
         node.prepare_sole_bootstrap(moment.now);
         if node.options.is_cluster_closed {
             node.close_cluster();

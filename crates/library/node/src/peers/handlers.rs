@@ -146,6 +146,7 @@ impl Node {
                 let change = self.peers.refused_by_caller(link, &reply, view, actions);
                 self.links_changed(moment, change, actions);
             }
+            PeerFrame::Outcomes(outcomes) => self.outcomes.received(peer, outcomes),
             PeerFrame::ApplyProbe(probe) => self.on_apply_probe(moment, peer, probe, actions),
             PeerFrame::SnapshotClaim(claim) => self.turns.received(moment.now, peer, claim),
             PeerFrame::Disputed => self.comparer.disputed_copy.announce(),
@@ -267,6 +268,7 @@ impl Node {
             LinkChange::None => {}
             LinkChange::Called(peer) => {
                 self.set_fitness_of(peer, Fitness::default());
+                self.outcomes.forget(peer);
                 self.peers.mark_due();
                 if self.raft.leader() == Some(peer) {
                     // Replies may have been lost with the previous link.
@@ -290,6 +292,7 @@ impl Node {
                     self.peers.offer_bootstrap(peer, actions);
                 }
                 self.repeat_fitness(peer, actions);
+                self.outcomes.announcer.repeat(peer);
                 self.report_connected(moment, peer, actions);
                 self.storage.repair.request_now(moment.now);
                 if self.raft.leader() == Some(peer) {
@@ -325,6 +328,7 @@ fn is_allowed_during_repair(frame: &PeerFrame) -> bool {
             | PeerFrame::Disputed
             | PeerFrame::HelloReply(_)
             | PeerFrame::Fitness(_)
+            | PeerFrame::Outcomes(_)
             | PeerFrame::Ping(_)
             | PeerFrame::Pong(_)
     )

@@ -209,13 +209,17 @@ pub enum RequestError {
          `choose-state` on the member whose state shall win"
     )]
     Undecided,
-    /// The replay of the log has given another state than the log records. Nothing was done.
+    /// This member has computed another outcome or state than a majority had. Nothing was done.
     #[error(
-        "this program replays the log to another state than the members had: run the previous \
-         program; when `apply` changes, increase `VERSION`, and keep the old effects while \
-         `context.version()` is older. To accept the replayed state, run `driftless app choose-state`"
+        "this member has computed other results than a majority had, and waits for the state of \
+         another member. If all members say so, run the previous program: when `apply` changes, \
+         increase `VERSION`, and keep the old effects while `context.version()` is older. To accept \
+         this member's state, run `driftless app choose-state`"
     )]
     ReplayMismatch,
+    /// This member has applied the command, but no majority has confirmed its outcome.
+    #[error("this member has applied the command, but no majority has confirmed its outcome")]
+    Unconfirmed,
     /// No state was chosen, because the members agree, or a majority of them does.
     #[error("there is nothing to choose: the members agree on their state, or a majority does")]
     NothingToChoose,
@@ -241,6 +245,7 @@ impl RequestError {
             self,
             Self::TimedOut
                 | Self::ReplyLost
+                | Self::Unconfirmed
                 | Self::SessionLost
                 | Self::Stopped
                 | Self::NoHandler { .. }

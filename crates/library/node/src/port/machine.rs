@@ -1,7 +1,7 @@
 //! A state machine as the node and its environments use it: without its type, and with results that are complete.
 
 use bytes::Bytes;
-use driftless_machine::internal::{CheckpointFiles, Replies};
+use driftless_machine::internal::{CheckpointFiles, Replies, UnconfirmedState};
 use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, SyncJob};
 use std::any::Any;
 use std::io::Read;
@@ -35,10 +35,13 @@ pub type FreesSpace = fn(&Bytes) -> bool;
 /// The properties of a state machine that never change.
 #[derive(Clone, Copy, Debug)]
 #[expect(missing_docs, reason = "see `StateMachine` and `Abilities`")]
+#[expect(clippy::struct_excessive_bools, reason = "the abilities are independent")]
 pub struct Profile {
     pub newest_version: u32,
     pub frees_space: FreesSpace,
     pub takes_later_ticks: bool,
+    pub confirms_outcomes: bool,
+    pub hashes_changes: bool,
     pub needs_verified_snapshot: bool,
     pub may_repeat_sync: bool,
 }
@@ -51,6 +54,7 @@ pub struct Condition {
     pub next_timer: Option<Duration>,
     pub snapshot_bytes: u64,
     pub initial_command: Option<Bytes>,
+    pub unconfirmed_state: Option<Box<dyn UnconfirmedState>>,
     pub failure: Option<Failure>,
 }
 
@@ -64,6 +68,8 @@ impl<M: StateMachine> Machine for M {
                 catch_unwind(AssertUnwindSafe(|| M::frees_space(command))).unwrap_or(false)
             },
             takes_later_ticks: abilities.takes_later_ticks,
+            confirms_outcomes: abilities.confirms_outcomes,
+            hashes_changes: abilities.hashes_changes,
             needs_verified_snapshot: abilities.needs_verified_snapshot,
             may_repeat_sync: abilities.may_repeat_sync,
         }
@@ -75,6 +81,7 @@ impl<M: StateMachine> Machine for M {
             next_timer: self.next_timer(),
             snapshot_bytes: self.snapshot_bytes(),
             initial_command: (M::abilities().initial_command)(self),
+            unconfirmed_state: (M::abilities().unconfirmed_state)(self),
             failure: self.failure(),
         }
     }

@@ -190,9 +190,14 @@ pub enum Report {
     ChoiceNeeded,
     /// The state of this member is in doubt, and has come from a snapshot.
     DiffersAfterRestore,
-    /// The replay of the log has given another state than the log records. This member refuses requests.
+    /// This member has computed another outcome or state than a majority had. It refuses requests.
     ReplayMismatch {
-        /// The entry at which the states were compared.
+        /// The entry at which they were compared.
+        at: Index,
+    },
+    /// The members have equal states, but no majority had the same replies. The callers of these commands get errors.
+    OutcomesDiscarded {
+        /// The entry after these commands.
         at: Index,
     },
     /// The state of this member was written to a file, because it differs, or because a snapshot replaces it during a dispute.
@@ -474,8 +479,14 @@ impl fmt::Display for Report {
             ),
             Self::ReplayMismatch { at } => write!(
                 f,
-                "this member refuses commands and reads, unless a majority has a better state: at entry {at}, {}",
+                "this member refuses commands and reads: up to entry {at}, {}",
                 RequestError::ReplayMismatch
+            ),
+            Self::OutcomesDiscarded { at } => write!(
+                f,
+                "the members have given different replies or events before entry {at}, so the callers \
+                 of that time get errors: check that `apply` uses no clock, no random numbers of its \
+                 own, and not the order of a HashMap"
             ),
             Self::DigestFailed(why) => write!(f, "the state cannot be compared: {why}"),
         }

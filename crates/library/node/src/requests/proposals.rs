@@ -33,6 +33,13 @@ pub(crate) const TAKEN_MAX: usize = 1024;
 /// The token of the state machine's initial command, for which no client waits.
 pub(crate) const INITIAL: RequestToken = RequestToken(u64::MAX);
 
+/// The request of a command that was applied.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Caller {
+    pub(crate) token: RequestToken,
+    pub(crate) deadline: Time,
+}
+
 #[derive(Debug)]
 struct PendingCommand {
     token: RequestToken,
@@ -375,13 +382,13 @@ impl Proposals {
 
     /// This member has applied one of its own commands. Returns the request to answer, if it is
     /// not answered yet.
-    pub(crate) fn applied(&mut self, session: SessionId, sequence: u64) -> Option<RequestToken> {
+    pub(crate) fn applied(&mut self, session: SessionId, sequence: u64) -> Option<Caller> {
         if self.session != Some(session) {
             return None;
         }
-        let token = self.pending_mut(sequence)?.token;
+        let PendingCommand { token, deadline, .. } = *self.pending_mut(sequence)?;
         self.remove(sequence);
-        (token != INITIAL).then_some(token)
+        (token != INITIAL).then_some(Caller { token, deadline })
     }
 
     /// The log contains a command of this member that was not applied, because its session was

@@ -60,6 +60,11 @@ pub(crate) fn encode_reply(
     run(reply, Writer::new(Some(out)).for_reply(), STORED_LEVELS_MAX).map(|it| it.fingerprint)
 }
 
+/// The result of [`encode_reply`], without the encoding.
+pub(crate) fn hash_of_reply(reply: &impl Serialize) -> Result<u64, EncodingError> {
+    run(reply, Writer::new(None).for_reply(), STORED_LEVELS_MAX).map(|it| it.fingerprint)
+}
+
 /// Appends `value` to `out`, and summarizes it in the same pass. After an error, `out` is unchanged.
 pub fn encode_summarized(
     value: &impl Serialize,

@@ -84,6 +84,9 @@ pub trait Database: BackendTypes {
         conditions: Conditions,
     ) -> Result<Outcome<Self>, MemberError>;
 
+    /// A hash of the rows that the last successful command has written; 0 if there are none.
+    fn hash_of_changes(&self) -> u64;
+
     /// Writes a row of the library, or deletes it if it has no value.
     fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), MemberError>;
 

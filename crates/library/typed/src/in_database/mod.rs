@@ -75,7 +75,9 @@ impl<A: Database> Execute<A> for InDatabase<A> {
         let earlier_events = context.held.as_ref().map_or(0, |events| events.len());
         let conditions = conditions(context.agenda, context.step);
         let outcome = app.execute(command, context, conditions)?;
+        context.effects.changes = app.hash_of_changes();
         if outcome.as_ref().map_or(true, A::is_failure) {
+            context.effects.has_failed = true;
             context.agenda.roll_back(savepoint);
             context.held.iter_mut().for_each(|events| events.truncate(earlier_events));
             context.inspected.iter_mut().for_each(Vec::clear);
@@ -226,7 +228,8 @@ fn apply_once<A: Database>(
     }
     replica.apply::<InDatabase<A>>(batch, output)?;
 
-    let durable = Durable { position: batch.through, sidecar: (batch.sidecar)(&output.replies) };
+    let sidecar = (batch.sidecar_with_outcomes)(&output.replies, &output.digests);
+    let durable = Durable { position: batch.through, sidecar };
     save(replica, &durable).map_err(of_batch)?;
     replica.app.commit().map_err(of_batch)
 }
@@ -259,7 +262,7 @@ fn change<A: Database, T>(
     state: &State<A>,
     change: impl FnOnce(&mut Replica<A>) -> Result<T, MemberError>,
 ) -> Result<T, MemberError> {
-    let mut locked = state.write();
+    let mut locked = state.replace();
     let changed = change(locked.as_mut().map_err(|why| why.clone())?);
     changed.inspect_err(|why| *locked = Err(why.clone()))
 }

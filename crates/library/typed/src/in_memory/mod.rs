@@ -126,7 +126,7 @@ impl<A: App> Store<A> for InMemory<A> {
         }
         state.facts.lock().bytes = bytes.len();
         // The old state is freed without the lock.
-        let _old = std::mem::replace(&mut *state.write(), Ok(replica));
+        let _old = std::mem::replace(&mut *state.replace(), Ok(replica));
         Ok(())
     }
 }

@@ -133,7 +133,7 @@ fn a_large_event_reaches_a_crowd_of_slow_subscribers_and_delays_no_small_result(
             assert!(read_all(port, now, light, member) > 100, "seed {seed}");
             send(port, now, light, Some(Request::Query(&[])), member);
             let query = port.next_query(now, member).unwrap_or_else(|| panic!("seed {seed}"));
-            port.query_done(now, query.ticket, Ok("answer".into()), member);
+            port.query_done(now, query.ticket, Ok(Bytes::from("answer")).into(), member);
             assert!(!budget.is_full(), "seed {seed}");
             if slow.iter().all(|(_, _, bytes)| *bytes > event_bytes) {
                 break;

@@ -333,8 +333,8 @@ fn the_digest_of_a_reply_follows_its_values_and_not_their_order() {
         let commands = [initial, entry::<Echo>(&rows)];
         let digests = driftless_node::Machine::apply(&mut machine, &Batch::new(&commands)).digests;
         let [only] = digests[..] else { panic!("only `apply` has digests: {digests:?}") };
-        assert_eq!(only.command, 1);
-        only.digest
+        assert_eq!(only.command, Some(1));
+        only.reply
     };
     assert_eq!(digest_of(&[("a", 1), ("b", 2)]), digest_of(&[("b", 2), ("a", 1)]));
 

@@ -18,7 +18,11 @@ impl Node {
         self.storage.space.set_frees_space(profile.frees_space);
         self.applier.ticks.allows_later = profile.takes_later_ticks;
 
-        let condition = machine.condition();
+        self.outcomes.adapt_to(&profile);
+        self.note_confirmation();
+
+        let mut condition = machine.condition();
+        self.outcomes_replaced(condition.unconfirmed_state.take(), actions);
         if let Some(command) = &condition.initial_command {
             let bytes_max = self.command_bytes_max();
             if command.len() > bytes_max {
@@ -29,7 +33,7 @@ impl Node {
             }
         }
         if let Err(failure) = self.note_condition(condition) {
-            actions.push(stop_at(self.applier.entry_of(None), failure));
+            actions.push(stop_at(self.applier.applied().index.next(), failure));
             self.stop(actions);
         }
     }
@@ -46,9 +50,8 @@ impl Node {
 
     /// The entry with a command of the batch that is being applied; without a command, its first entry.
     pub fn entries_of_batch(&self) -> impl Fn(Option<usize>) -> Index + Send + use<> {
-        let first = self.applier.entry_of(None);
-        let commands: Vec<Index> = self.applier.entries().collect();
-        move |command| command.and_then(|command| commands.get(command).copied()).unwrap_or(first)
+        let entries = self.applier.batch_entries();
+        move |command| entries.of(command)
     }
 
     /// Sets the time since 1970 for the ticks that the next [`Node::flush`] appends.

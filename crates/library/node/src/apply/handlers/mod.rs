@@ -8,8 +8,8 @@ use crate::apply::job::BatchOutcome;
 use crate::apply::sessions::{AdmittedCommand, CommandOutcome};
 use crate::apply::{Prepared, SessionEvent};
 use crate::envelope::SessionId;
-use crate::port::{Action, Answer, Report, RequestError, SnapshotJob, StopReason};
-use crate::requests::refuse_all;
+use crate::port::{Action, Report, RequestError, SnapshotJob, StopReason};
+use crate::requests::{refuse, refuse_all};
 use crate::storage::ReadPurpose;
 use driftless_codec::Entry;
 use driftless_raft::{Index, Position};
@@ -138,7 +138,7 @@ impl Node {
             session_events,
             changes_members,
             has_comparison,
-            summaries,
+            outcome_entry,
             placeholder,
         } = prepared;
         if entries == 0 {
@@ -163,6 +163,9 @@ impl Node {
         if has_comparison || changes_members {
             self.comparer.mark_outdated();
         }
+        if let Some(entry) = outcome_entry.filter(|_| !self.is_witness()) {
+            self.on_outcome_entry(entry, actions);
+        }
         self.snapshots.count(entries, bytes);
         for event in session_events {
             match event {
@@ -180,7 +183,8 @@ impl Node {
 
         if self.is_witness() {
             // A witness does not use its state machine.
-            self.applied_through(through, actions);
+            self.applier.advance_to(through);
+            self.after_batch(actions);
             return;
         }
 
@@ -190,7 +194,6 @@ impl Node {
         if self.comparer.is_enabled() {
             self.applier.add_source(self.raft.id(), through.index);
         }
-        self.replies.to_check = summaries;
         self.applier.begin_batch(through, admitted, commands);
         actions.extend(self.apply_action());
     }
@@ -200,6 +203,7 @@ impl Node {
         self.peers.mark_due();
         self.changes.mark_due();
         self.changes.versions.mark_due();
+        self.note_confirmation();
         if let Some(members) = self.applier.take_changed_membership() {
             actions.push(Action::Report(Report::Members(members)));
         }
@@ -219,10 +223,13 @@ impl Node {
 
     /// The state machine has applied the outstanding batch, or its first commands.
     pub(crate) fn applied(&mut self, outcome: BatchOutcome, actions: &mut Vec<Action>) {
-        let BatchOutcome { replies, condition } = outcome;
+        let BatchOutcome { replies, mut condition } = outcome;
+        let state = condition.unconfirmed_state.take();
         if let Err(failure) = self.note_condition(condition) {
-            return actions.push(stop_at(self.applier.entry_of(failure.command), failure));
+            let entry = self.applier.batch_entries().of(failure.command);
+            return actions.push(stop_at(entry, failure));
         }
+        self.add_outcomes(&replies.digests);
 
         let (through, admitted) = match self.applier.settle(&replies.bytes, self.reply_bytes_max())
         {
@@ -231,35 +238,28 @@ impl Node {
             Err(reason) => return actions.push(Action::Stop(reason)),
         };
 
-        let fresh = || admitted.iter().filter(|admitted| admitted.is_fresh);
-        if self.comparer.is_enabled() {
-            self.comparer.has_reply_digests |= !replies.digests.is_empty();
-            self.replies.add_batch(fresh().map(|it| it.position.index), &replies.digests);
-        }
-
-        let is_in_doubt = self.refusal_of_state().is_some();
-        for (admitted, reply) in fresh().zip(replies.bytes) {
-            if let Some(token) =
+        let fresh = admitted.iter().filter(|admitted| admitted.is_fresh);
+        for (admitted, reply) in fresh.zip(replies.bytes) {
+            if let Some(caller) =
                 self.requests.proposals.applied(admitted.session, admitted.sequence)
             {
-                let answer = if is_in_doubt {
-                    Answer::Refused(RequestError::ReplyLost)
-                } else {
-                    Answer::Applied { position: admitted.position, reply }
-                };
-                actions.push(Action::Answer { token, answer });
+                self.answer_when_confirmed(caller, admitted.position, reply, actions);
             }
         }
 
-        match self.apply_action() {
-            Some(rest) => actions.push(rest),
-            None => self.applied_through(through, actions),
+        if let Some(rest) = self.apply_action() {
+            self.hold_state(state);
+            actions.push(rest);
+        } else {
+            self.applier.advance_to(through);
+            self.hold_state(state);
+            self.after_batch(actions);
         }
     }
 
-    fn applied_through(&mut self, through: Position, actions: &mut Vec<Action>) {
-        self.applier.advance_to(through);
-        self.check_replies();
+    fn after_batch(&mut self, actions: &mut Vec<Action>) {
+        let through = self.applier.applied();
+        self.judge_outcomes(actions);
         if !self.changes.is_idle() {
             self.changes.mark_due();
         }
@@ -298,17 +298,15 @@ impl Node {
         position: Position,
         actions: &mut Vec<Action>,
     ) {
-        let answer = match self.applier.sessions().outcome(session, sequence) {
+        let reply = match self.applier.sessions().outcome(session, sequence) {
             CommandOutcome::NotApplied => return,
-            CommandOutcome::Reply(reply) if self.refusal_of_state().is_none() => {
-                Answer::Applied { position, reply }
-            }
-            CommandOutcome::Reply(_) | CommandOutcome::ReplyLost => {
-                Answer::Refused(RequestError::ReplyLost)
-            }
+            CommandOutcome::Reply(reply) => Some(reply),
+            CommandOutcome::ReplyLost => None,
         };
-        if let Some(token) = self.requests.proposals.applied(session, sequence) {
-            actions.push(Action::Answer { token, answer });
+        let Some(caller) = self.requests.proposals.applied(session, sequence) else { return };
+        match reply {
+            Some(reply) => self.answer_when_confirmed(caller, position, reply, actions),
+            None => refuse(caller.token, RequestError::ReplyLost, actions),
         }
     }
 }

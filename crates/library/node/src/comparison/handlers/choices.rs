@@ -1,6 +1,8 @@
-//! The operator's choice of this member's state, when the states differ and no majority agrees.
+//! The choice of this member's state, when the states differ and no majority agrees. The operator makes it, unless the
+//! other states contradict confirmed outcomes.
 
 use crate::Node;
+use crate::apply::answers::{data_voters, is_majority, void_digest};
 use crate::apply::tally::ComparisonEntry;
 use crate::comparison::dispute::have_all_answered;
 use crate::port::{Action, Answer, RequestError, RequestToken};
@@ -17,6 +19,8 @@ pub(crate) struct Choices {
     waits_until: Time,
     /// The last applied entry when the choice was first proposed, and when to propose it again.
     proposed: Option<(Index, Time)>,
+    /// This member proposes no choice of its own before this time.
+    own_again_at: Time,
 }
 
 impl Choices {
@@ -55,6 +59,9 @@ impl Node {
             self.comparer.accept_replay();
         }
         if self.choices.is_empty() {
+            if moment.now >= self.choices.own_again_at && self.has_only_confirmed_state() {
+                self.choices.own_again_at = self.submit_choice(moment, actions);
+            }
             return;
         }
 
@@ -71,6 +78,26 @@ impl Node {
             };
             self.choices.answer(moment.now, &Answer::Refused(error), actions);
         }
+    }
+
+    /// Whether so many voters contradict a confirmed outcome that no majority remains, and all others have this state.
+    fn has_only_confirmed_state(&self) -> bool {
+        let (tally, me) = (self.tally(), self.raft.id());
+        if !tally.is_undecided || !self.comparer.has_joined(tally.at) {
+            return false;
+        }
+        let Some(own) = tally.digest_of(me).filter(|_| self.may_confirm()) else { return false };
+
+        let members = self.applier.members().membership();
+        let mut others = 0;
+        for &id in data_voters(members) {
+            match tally.digest_of(id) {
+                Some(digest) if digest == void_digest(id) && self.outcomes.is_refuted(id) => {}
+                Some(digest) if digest != own => return false,
+                _ => others += 1,
+            }
+        }
+        own != void_digest(me) && !is_majority(others, members)
     }
 
     fn refusal_of_choice(&self) -> Option<RequestError> {
@@ -100,10 +127,14 @@ impl Node {
             return;
         }
 
-        let entry = ComparisonEntry::Choice { at: tally.at, member };
         let after = self.choices.proposed.map_or(self.applier.applied().index, |(after, _)| after);
-        self.choices.proposed =
-            Some((after, moment.now.after(self.options.raft.election_timeout_us)));
+        self.choices.proposed = Some((after, self.submit_choice(moment, actions)));
+    }
+
+    /// Returns when to repeat the entry, which may be lost.
+    fn submit_choice(&mut self, moment: Moment, actions: &mut Vec<Action>) -> Time {
+        let entry = ComparisonEntry::Choice { at: self.tally().at, member: self.raft.id() };
         self.propose_own(moment, EntryKind::Noop, &[entry.encode()], actions);
+        moment.now.after(self.options.raft.election_timeout_us)
     }
 }

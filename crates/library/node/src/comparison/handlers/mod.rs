@@ -23,7 +23,11 @@ impl Node {
     pub fn enable_comparisons(&mut self, machine: &mut dyn Machine) {
         let interval_us = self.options.compare_every_us;
         self.comparer.schedule.interval_us = machine.state_to_compare().map(|_| interval_us);
-        self.begin_replay_check();
+        if self.comparer.is_enabled() {
+            self.applier.program = Some(machine.profile().newest_version);
+        }
+        self.note_confirmation();
+        self.begin_replay_check(machine.profile());
     }
 
     /// The results of comparing the members' states.
@@ -202,14 +206,8 @@ impl Node {
         data_voters(self.applier.members().membership()).filter_map(connected).collect()
     }
 
-    /// When [`Node::advance_comparison`] has work.
-    pub(crate) fn comparison_deadline(&self) -> Option<Time> {
-        let summary_at = self.replies.deadline().filter(|_| self.summarises_replies());
-        self.next_step_at().into_iter().chain(summary_at).min()
-    }
-
     /// When the next entry of a comparison is due.
-    fn next_step_at(&self) -> Option<Time> {
+    pub(crate) fn comparison_deadline(&self) -> Option<Time> {
         let can_propose = self.takes_part_in_comparisons() && self.raft.leader().is_some();
         if !can_propose {
             return None;
@@ -234,9 +232,8 @@ impl Node {
             self.update_verdict(actions);
         }
         self.advance_choices(moment, actions);
-        self.summarise_replies(moment, actions);
 
-        if self.next_step_at().is_none_or(|deadline| moment.now < deadline) {
+        if self.comparison_deadline().is_none_or(|deadline| moment.now < deadline) {
             return;
         }
         let retry_at = moment.now.after(self.options.raft.election_timeout_us);
@@ -261,37 +258,6 @@ impl Node {
         }
         if is_first {
             self.serve_reads(actions);
-        }
-    }
-
-    fn summarises_replies(&self) -> bool {
-        self.raft.role() == Role::Leader
-            && self.takes_part_in_comparisons()
-            && self.refusal_of_state().is_none()
-            && !self.storage.space.is_low()
-    }
-
-    /// As leader: appends a summary of the recent replies when it is due.
-    fn summarise_replies(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        self.replies.age(moment.now);
-        if self.replies.deadline().is_none() || !self.summarises_replies() {
-            return;
-        }
-        let has_proposal =
-            self.requests.proposals.is_waiting() || !self.requests.forwarded.is_empty();
-        if let Some(summary) = self.replies.take_summary(moment.now, has_proposal) {
-            self.propose_own(moment, EntryKind::Noop, &[summary.encode()], actions);
-        }
-    }
-
-    /// Checks the summaries in the batch that has just been applied.
-    pub(crate) fn check_replies(&mut self) {
-        for summary in std::mem::take(&mut self.replies.to_check) {
-            if let Some(doubt) = self.replies.check(summary)
-                && self.has_agreed_versions()
-            {
-                self.comparer.doubt(doubt, summary.last);
-            }
         }
     }
 }

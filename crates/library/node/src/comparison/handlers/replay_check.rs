@@ -3,15 +3,18 @@
 use crate::Node;
 use crate::comparison::replay_check::{Next, ReplayCheck};
 use crate::comparison::{ComparisonDone, ComparisonJob, Freeze};
-use crate::port::{Action, Report};
+use crate::port::{Action, Profile, Report};
 use crate::storage::ReadPurpose;
 use driftless_codec::Entry;
 use driftless_machine::Snapshot;
+use driftless_raft::Index;
 
 impl Node {
-    pub(crate) fn begin_replay_check(&mut self) {
+    /// If the outcomes cover all changes, their hashes in the log judge the whole replay.
+    pub(crate) fn begin_replay_check(&mut self, profile: Profile) {
         let last = self.raft.last().index;
         if self.options.checks_replay
+            && !profile.hashes_changes
             && self.comparer.is_enabled()
             && !self.is_witness()
             && last > self.applier.applied().index
@@ -22,7 +25,9 @@ impl Node {
 
     /// Whether a replay may have changed the state. A snapshot would make that permanent.
     pub(crate) fn has_unproven_replay(&self) -> bool {
-        self.replay_check.is_some() || self.comparer.verdict().replay_mismatch.is_some()
+        self.replay_check.is_some()
+            || self.outcomes.ledger.awaits_record()
+            || self.comparer.verdict().replay_mismatch.is_some()
     }
 
     /// Searches the log for its last comparison. Returns whether the replay must wait for that.
@@ -39,6 +44,7 @@ impl Node {
             Next::Apply => false,
             Next::End => {
                 self.replay_check = None;
+                self.judge_outcomes(actions);
                 self.serve_reads(actions);
                 false
             }
@@ -48,6 +54,7 @@ impl Node {
     pub(crate) fn on_read_to_search(&mut self, entries: &[Entry], actions: &mut Vec<Action>) {
         if let Some(check) = &mut self.replay_check {
             check.search(entries, self.raft.id(), self.raft.log_terms());
+            self.outcomes.ledger.search(entries, self.raft.id());
         }
         self.advance_state_machine(actions);
     }
@@ -83,13 +90,19 @@ impl Node {
         let (me, members) = (self.raft.id(), self.applier.members().membership());
         match digest {
             Ok(digest) if check.refutes(me, *digest, members, self.tally().agreed_at) => {
-                self.comparer.refute_replay(at);
-                actions.push(Action::Report(Report::ReplayMismatch { at }));
+                self.refute_state(at, actions);
             }
             Ok(_) => {}
             Err(why) => actions.push(Action::Report(Report::DigestFailed(why.to_string()))),
         }
         self.end_replay_check(actions);
+    }
+
+    /// The state of this member at entry `at` contradicts that of a majority.
+    pub(crate) fn refute_state(&mut self, at: Index, actions: &mut Vec<Action>) {
+        if self.comparer.refute(at) {
+            actions.push(Action::Report(Report::ReplayMismatch { at }));
+        }
     }
 
     fn end_replay_check(&mut self, actions: &mut Vec<Action>) {

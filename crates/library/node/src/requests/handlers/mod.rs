@@ -270,11 +270,16 @@ impl Node {
     }
 
     pub(crate) fn serve_reads(&mut self, actions: &mut Vec<Action>) {
-        if self.requests.proposals.awaits_initial() || self.awaits_verdict() {
+        if !self.requests.reads.waits_for_entries()
+            || self.requests.proposals.awaits_initial()
+            || self.awaits_verdict()
+        {
             return;
         }
-        for token in self.requests.reads.ready(self.applier.applied().index) {
-            let answer = self.refusal_of_state().map_or(Answer::ReadReady, Answer::Refused);
+        let refusal = self.refusal_of_state();
+        let confirmed = self.outcomes.held.readable().filter(|_| refusal.is_none());
+        for token in self.requests.reads.ready(confirmed.unwrap_or(self.applier.applied().index)) {
+            let answer = refusal.map_or(Answer::ReadReady, Answer::Refused);
             actions.push(Action::Answer { token, answer });
         }
     }

@@ -39,9 +39,9 @@ fn an_answer_advances_the_lowest_unanswered_request() {
     let mut proposals = proposals();
     open(&mut proposals, 5);
     proposals.take(1000);
-    assert_eq!(proposals.applied(SessionId(5), 1), Some(RequestToken(1)));
+    assert_eq!(proposals.applied(SessionId(5), 1).map(|it| it.token), Some(RequestToken(1)));
     assert_eq!(proposals.applied(SessionId(5), 1), None, "answered once");
-    assert_eq!(proposals.applied(SessionId(5), 0), Some(RequestToken(0)));
+    assert_eq!(proposals.applied(SessionId(5), 0).map(|it| it.token), Some(RequestToken(0)));
     proposals.requeue_all();
     let again = proposals.take(1000);
     assert_eq!(sequences(&again), [2]);
@@ -81,7 +81,7 @@ fn commands_are_sent_again_after_an_earlier_boot_closes_the_session() {
     assert_eq!(proposals.applied(SessionId(5), 0), None);
     open(&mut proposals, 9);
     assert_eq!(sequences(&proposals.take(1000)), [0, 1, 2]);
-    assert_eq!(proposals.applied(SessionId(9), 0), Some(RequestToken(0)));
+    assert_eq!(proposals.applied(SessionId(9), 0).map(|it| it.token), Some(RequestToken(0)));
 }
 
 #[test]

@@ -221,11 +221,12 @@ impl Node {
         &mut self,
         moment: Moment,
         result: Result<Bytes, SnapshotFailure>,
-        condition: Condition,
+        mut condition: Condition,
         actions: &mut Vec<Action>,
     ) {
         assert!(!self.applier.is_busy(), "no batch is applied during a load");
         let meta = self.snapshots.loads.end();
+        let state = condition.unconfirmed_state.take();
         if let Err(failure) = self.note_condition(condition) {
             return actions.push(stop_at(meta.last.index, failure));
         }
@@ -259,6 +260,7 @@ impl Node {
 
         self.on_snapshot_replaced(actions);
         self.members_changed(actions);
+        self.outcomes_replaced(state, actions);
         self.answer_from_sessions(actions);
         self.serve_reads(actions);
         self.advance_state_machine(actions);

@@ -236,9 +236,8 @@ impl Node {
 
     /// The state machine has loaded a snapshot, so a lost one is replaced.
     pub(crate) fn on_snapshot_replaced(&mut self, actions: &mut Vec<Action>) {
-        self.replies.restart(self.applier.applied().index);
         let me = self.raft.id();
-        let is_copy = !self.applier.members().copied_from(me).is_empty();
+        let is_copy = self.applier.members().is_copy(me);
         let has_differed = self.comparer.state_replaced(self.differs(me), is_copy);
         if self.storage.repair.snapshot_loaded() && !has_differed {
             self.end_repair(actions);

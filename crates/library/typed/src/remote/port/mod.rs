@@ -7,12 +7,13 @@
 mod output;
 mod queries;
 mod sharing;
+mod unconfirmed;
 mod waiters;
 
 pub use output::Budget;
 pub use queries::Query;
 
-use self::{output::Output, queries::Queries, waiters::Waiters};
+use self::{output::Output, queries::Queries, unconfirmed::Unconfirmed, waiters::Waiters};
 use super::window::Window;
 use super::wire::{self, Frame, Request, WELCOME, Welcome};
 use crate::admission::{AGREEMENT_WAIT, Admitted};
@@ -104,6 +105,7 @@ pub struct Port {
     pending_units: usize,
     budget: Arc<Budget>,
     queries: Queries,
+    unconfirmed: Unconfirmed,
     waiters: Waiters,
     /// The connections whose events wait for the budget.
     starved: VecDeque<u64>,
@@ -174,6 +176,7 @@ impl Port {
             pending_units,
             budget,
             queries,
+            unconfirmed: Unconfirmed::new(waker.clone()),
             waiters: Waiters::new(waker),
             starved,
             waiting: None,

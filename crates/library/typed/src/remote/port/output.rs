@@ -63,6 +63,11 @@ impl Budget {
         self.used() < self.bytes_max / 4 * quarters
     }
 
+    /// Whether further queries may run while unconfirmed answers have this size.
+    pub(super) fn may_hold(&self, bytes: usize) -> bool {
+        bytes <= self.piece_bytes()
+    }
+
     /// Output is written in pieces of this size, 256 KiB in a real member.
     fn piece_bytes(&self) -> usize {
         (self.bytes_max / 512).max(64)

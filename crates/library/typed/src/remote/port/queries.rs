@@ -6,6 +6,7 @@
 //! Short queries run one at a time. In a database, they overtake a long one, which continues on its own thread.
 
 use super::{Connection, Next, Pending, Port, PortMember, Ticket, WELCOME, too_large};
+use crate::confirmation::Provisional;
 use crate::error::{CallError, unavailable};
 use crate::interrupt::Interrupt;
 use bytes::Bytes;
@@ -130,7 +131,10 @@ impl Port {
     pub fn next_query(&mut self, now: Time, member: &mut impl PortMember) -> Option<Query> {
         loop {
             let queries = &mut self.queries;
-            if queries.running.is_some() || queries.is_catching_up {
+            if queries.running.is_some()
+                || queries.is_catching_up
+                || !self.budget.may_hold(self.unconfirmed.bytes)
+            {
                 return None;
             }
             let can_send = |(_, id): &&(u64, u64)| {
@@ -163,7 +167,7 @@ impl Port {
         &mut self,
         now: Time,
         ticket: Ticket,
-        answer: Result<Bytes, CallError>,
+        answer: Provisional<Result<Bytes, CallError>>,
         member: &mut impl PortMember,
     ) {
         let Queries { running, overtaken, .. } = &mut self.queries;
@@ -176,11 +180,17 @@ impl Port {
         if self.connections.contains_key(&id) {
             self.queries.change(id, |lane| lane.used_us += took_us);
         }
-        let answer = answer.and_then(|answer| match too_large("answer", &answer) {
+        let checked = |answer| match too_large("answer", &answer) {
             Some(why) => Err(CallError::Invalid(why)),
             None => Ok(answer),
-        });
-        self.finish(now, ticket, Some(answer), member);
+        };
+        match answer.map(|answer| answer.and_then(checked)).if_confirmed() {
+            Ok(answer) => self.finish(now, ticket, Some(answer), member),
+            Err(answer) => {
+                self.unconfirmed.add(now, ticket, answer);
+                self.send_confirmed(now, member);
+            }
+        }
     }
 
     /// Interrupts the queries whose time has ended, and returns those that have waited for as long as their clients allow.

@@ -15,8 +15,9 @@ const FROZEN_US: u64 = 30_000_000;
 const HELD_UP_TICKS_MAX: u32 = 30;
 
 impl Port {
-    /// Answers the waiters that have events, or whose time is over.
+    /// Answers the queries that are confirmed, and the waiters that have events or whose time is over.
     pub fn deliver(&mut self, now: Time, member: &mut impl PortMember) {
+        self.send_confirmed(now, member);
         for id in self.waiters.collect(now) {
             self.deliver_to(now, id, member);
         }
