@@ -11,6 +11,7 @@ use driftless_node::raft::GroupId;
 const COMMAND_EVERY_US: u64 = 5_000_000;
 
 /// A data member of a group.
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 struct Member {
     replica: Replica,
     state: u64,
@@ -18,6 +19,8 @@ struct Member {
     comparison: Comparison,
     is_known_to_differ: bool,
     sees_majority_of_copies: bool,
+    /// Whether the state passes the checks of the workload.
+    looks_right: bool,
 }
 
 /// Whether the members of each group have one state, and know of no difference. Acts as the operator otherwise.
@@ -56,9 +59,9 @@ fn settle_group(system: &mut System<'_>, group: GroupId) -> bool {
         && !members.iter().any(|member| member.sees_majority_of_copies);
     let mut candidates: Vec<_> =
         members.iter().filter(|member| !member.is_known_to_differ).collect();
-    // A state that contradicts the log is the operator's last resort.
-    if candidates.iter().any(|member| member.comparison.replay_mismatch.is_none()) {
-        candidates.retain(|member| member.comparison.replay_mismatch.is_none());
+    // As the manual advises, the operator looks at the states first.
+    if candidates.iter().any(|member| member.looks_right) {
+        candidates.retain(|member| member.looks_right);
     }
     if !has_majority && let Some(chosen) = cluster.random.pick(&candidates) {
         operator.choose_state(cluster, chosen.replica);
@@ -69,6 +72,7 @@ fn settle_group(system: &mut System<'_>, group: GroupId) -> bool {
 fn members(system: &mut System<'_>, group: GroupId) -> Vec<Member> {
     let states = states(system, group);
     let cluster = &system.cluster;
+    let workload = system.clients.workloads().of(group);
     let member = |(process, state)| {
         let replica = cluster.replica_on(process, group)?;
         let node = cluster.node(replica)?;
@@ -81,6 +85,7 @@ fn members(system: &mut System<'_>, group: GroupId) -> Vec<Member> {
             comparison,
             is_known_to_differ,
             sees_majority_of_copies: node.has_majority_of_copies(),
+            looks_right: workload.examine(&cluster.reader(replica)).is_ok(),
         })
     };
     states.into_iter().filter_map(member).collect()

@@ -9,14 +9,14 @@ use driftless_sim::random::Random;
 use driftless_sim::scenario::{Fault, RequestedChange, Target};
 use driftless_sim::{Ask, Campaign, Request, Scenario, Verdict, Workload, World};
 use driftless_typed::{
-    App, Context, Entry, Events, Reader, Typed, cursor_of, encode, fingerprint, inspected,
+    App, Context, Entry, Events, Reader, Step, Typed, cursor_of, encode, fingerprint, inspected,
     read_provisionally, reply_in, value_in,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -24,9 +24,9 @@ use std::time::Duration;
 #[derive(Default, Serialize, Deserialize)]
 struct Chain<const CONFIRMS: bool> {
     values: Vec<u64>,
-    /// Whether the next command gets a wrong value.
+    /// Only the unreliable member has this.
     #[serde(skip)]
-    slips: AtomicBool,
+    record: OnceLock<Arc<Mutex<Record>>>,
 }
 
 /// The number of a value, and the value.
@@ -41,7 +41,8 @@ impl<const CONFIRMS: bool> App for Chain<CONFIRMS> {
         if command % 8 == 7 {
             context.after(Duration::from_millis(command % 500), command + 1);
         }
-        let inputs = (self.values.last(), command, self.slips.swap(false, Relaxed));
+        let slips = self.record.get().is_some_and(|it| it.lock().unwrap().slips(self.values.len()));
+        let inputs = (self.values.last(), command, slips);
         let link = (self.values.len(), fingerprint(&inputs).unwrap());
         self.values.push(link.1);
         context.emit("links", &link);
@@ -58,35 +59,44 @@ impl<const CONFIRMS: bool> Events for Chain<CONFIRMS> {
 }
 
 /// When the unreliable member computes a wrong value.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, Default, PartialEq)]
 enum Slip {
     /// In a command that it applies for the first time.
+    #[default]
     Live,
     /// In the replay after a power cut.
     InReplay,
 }
 
-/// What the members of one group have computed, and what their clients have seen.
+/// What the unreliable member has computed, and what the clients have seen.
 #[derive(Default)]
 struct Record {
-    /// The number of slips that the unreliable member may still make.
-    due: u64,
-    /// The last step of that member, in any of its processes.
-    last_step: u64,
-    seen: BTreeSet<Link>,
-    /// The clients' commands so far, and their number when the last slip became due.
-    sent: u64,
-    due_since: u64,
-}
-
-struct Callers<'a> {
-    unreliable: NodeId,
     slip: Slip,
-    record: Arc<Mutex<Record>>,
-    slips: &'a Arc<AtomicU64>,
+    is_slip_due: bool,
+    slips: u64,
+    /// The number of values that the unreliable member has had, in any of its processes.
+    computed: usize,
+    seen: BTreeSet<Link>,
+    sent: u64,
 }
 
-impl<const CONFIRMS: bool> Workload<Typed<Chain<CONFIRMS>>> for Callers<'_> {
+impl Record {
+    /// Whether the value with this number is wrong.
+    fn slips(&mut self, number: usize) -> bool {
+        let kind = if number < self.computed { Slip::InReplay } else { Slip::Live };
+        self.computed = self.computed.max(number + 1);
+        let slips = kind == self.slip && std::mem::take(&mut self.is_slip_due);
+        self.slips += u64::from(slips);
+        slips
+    }
+}
+
+struct Callers {
+    unreliable: NodeId,
+    record: Arc<Mutex<Record>>,
+}
+
+impl<const CONFIRMS: bool> Workload<Typed<Chain<CONFIRMS>>> for Callers {
     type Model = Unrelated;
 
     fn model(&self) -> Unrelated {
@@ -97,20 +107,9 @@ impl<const CONFIRMS: bool> Workload<Typed<Chain<CONFIRMS>>> for Callers<'_> {
         if member != self.unreliable {
             return Typed::new();
         }
-        let (record, slip, slips) = (self.record.clone(), self.slip, self.slips.clone());
-        inspected(Typed::new(), move |step: driftless_typed::Step<'_, Chain<CONFIRMS>>| {
-            let mut record = record.lock().unwrap();
-            let is_due = match slip {
-                // The simulation must not end before the members have noticed it.
-                Slip::Live => step.number > record.last_step && record.sent < record.due_since + 20,
-                Slip::InReplay => step.number < record.last_step,
-            };
-            record.last_step = record.last_step.max(step.number);
-            if is_due && record.due > 0 {
-                record.due -= 1;
-                slips.fetch_add(1, Relaxed);
-                step.app.slips.store(true, Relaxed);
-            }
+        let record = self.record.clone();
+        inspected(Typed::new(), move |step: Step<'_, Chain<CONFIRMS>>| {
+            step.app.record.get_or_init(|| record.clone());
             Ok(())
         })
     }
@@ -203,7 +202,7 @@ fn ends_confirmation(fault: Fault) -> bool {
 
 /// Returns the verdict, and the number of slips.
 fn with_unreliable_member<const CONFIRMS: bool>(seeds: Range<u64>, slip: Slip) -> (Verdict, u64) {
-    let slips = Arc::default();
+    let slips = AtomicU64::new(0);
     let run = |mut scenario: Scenario| {
         while scenario.members < 3 {
             scenario = Scenario::draw(scenario.seed.wrapping_add(1 << 32));
@@ -219,29 +218,28 @@ fn with_unreliable_member<const CONFIRMS: bool>(seeds: Range<u64>, slip: Slip) -
             }
         }
 
-        let record = Arc::<Mutex<Record>>::default();
-        let callers =
-            Callers { unreliable: NodeId(unreliable), slip, record: record.clone(), slips: &slips };
-        let world = World::<Typed<Chain<CONFIRMS>>, _>::of_scenario(scenario, callers);
-        let make_due = |_: &mut _, _| {
-            let mut record = record.lock().unwrap();
-            record.due = 1;
-            record.due_since = record.sent;
+        let record = Arc::new(Mutex::new(Record { slip, ..Record::default() }));
+        let make_due = |_: &mut _, _| record.lock().unwrap().is_slip_due = true;
+        let narrate = |line: &str| {
+            // The last commands of a run must succeed.
+            if line.contains("all faults have ended") {
+                record.lock().unwrap().is_slip_due = false;
+            }
+            print_if_alone(line, &seeds);
         };
-        narrated_if_alone(world.diverging(make_due), &seeds).run()
+        let callers = Callers { unreliable: NodeId(unreliable), record: record.clone() };
+        let world = World::<Typed<Chain<CONFIRMS>>, _>::of_scenario(scenario, callers);
+        let outcome = world.diverging(make_due).narrated(Box::new(narrate)).run();
+        slips.fetch_add(record.lock().unwrap().slips, Relaxed);
+        outcome
     };
     let verdict = Campaign::new(seeds.start, seeds.end - seeds.start).run_scenarios(run, |_| {});
     (verdict, slips.load(Relaxed))
 }
 
-fn narrated_if_alone<'a, M: StateMachine, W: Workload<M>>(
-    world: World<'a, M, W>,
-    seeds: &Range<u64>,
-) -> World<'a, M, W> {
+fn print_if_alone(line: &str, seeds: &Range<u64>) {
     if seeds.end - seeds.start == 1 {
-        world.narrated(Box::new(|it| println!("{it}")))
-    } else {
-        world
+        println!("{line}");
     }
 }
 
@@ -255,6 +253,7 @@ fn seeds(usual: Range<u64>) -> Range<u64> {
 fn assert_loses_nothing(slip: Slip) {
     let seeds = seeds(0..40);
     let (verdict, slips) = with_unreliable_member::<true>(seeds.clone(), slip);
+    println!("{slips} slips");
     assert!(verdict.failures.is_empty(), "{:#?}", verdict.failures);
     assert!(slips >= (seeds.end - seeds.start) / 3, "{slips} slips");
 }
@@ -282,7 +281,7 @@ fn assert_no_alarm(seeds: Range<u64>, adapt: fn(Scenario) -> Scenario) {
     let command = |random: &mut Random| random.below(1_000);
     let run = |scenario| {
         let world = typed_world::<Chain<true>>(adapt(scenario), &command, Arc::new(|_| true), true);
-        narrated_if_alone(world, &seeds).run()
+        world.narrated(Box::new(|line| print_if_alone(line, &seeds))).run()
     };
     let verdict = Campaign::new(seeds.start, seeds.end - seeds.start).run_scenarios(run, |_| {});
     assert!(verdict.failures.is_empty(), "{:#?}", verdict.failures);

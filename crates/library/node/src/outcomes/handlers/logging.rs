@@ -7,7 +7,7 @@ use crate::apply::history::{OutcomeEntry, Restart};
 use crate::outcomes::ledger::Difference;
 use crate::port::Action;
 use driftless_codec::EntryKind;
-use driftless_raft::{Moment, NodeId, Role, Time};
+use driftless_raft::{Moment, NodeId, Role, Term, Time};
 
 /// A record joins a proposal of commands when its oldest outcome has been confirmed for this long.
 const JOINS_AFTER_US: u64 = 1_000_000;
@@ -20,6 +20,8 @@ const UNDECIDED_AFTER_US: u64 = 1_000_000;
 pub(in crate::outcomes) struct LogTimers {
     /// Since when a confirmed hash waits for its record.
     unrecorded_since: Option<Time>,
+    /// The term of the last record that this member has proposed.
+    recorded_in: Term,
     /// The last restart may be on its way until then.
     restart_at: Time,
 }
@@ -58,7 +60,7 @@ impl Node {
     }
 
     fn take_record(&mut self, now: Time, is_forced: bool) -> Option<OutcomeEntry> {
-        let since = &mut self.outcomes.log_timers.unrecorded_since;
+        let LogTimers { unrecorded_since: since, recorded_in, .. } = &mut self.outcomes.log_timers;
         let recorded_at = self.applier.history().recorded_at;
         let Some(hash) = self.outcomes.ledger.confirmed().filter(|it| it.at > recorded_at) else {
             *since = None;
@@ -68,7 +70,9 @@ impl Node {
         let has_proposal =
             self.requests.proposals.is_waiting() || !self.requests.forwarded.is_empty();
         let age_us = if has_proposal { JOINS_AFTER_US } else { DUE_AFTER_US };
-        if now.since(*since.get_or_insert(now)) < age_us && !is_forced {
+        // Leaders that last less than that would otherwise record nothing.
+        let is_first_of_term = std::mem::replace(recorded_in, self.raft.term()) != self.raft.term();
+        if now.since(*since.get_or_insert(now)) < age_us && !is_forced && !is_first_of_term {
             return None;
         }
         *since = Some(now);
