@@ -4,7 +4,8 @@
 //! tables, temporary triggers pass each row to a function. The preupdate hook would cover both, but `rusqlite` offers it
 //! only with `bindgen`, so each application would need libclang.
 //!
-//! The hashes of the rows are added up, because two programs may write them in another order.
+//! The hashes of the rows are added up, because two programs may write them in another order. SQLite reports no row that
+//! `REPLACE` deletes, but the new row counts.
 
 use crate::catalogue::texts;
 use crate::contents::{COMPARED_TABLES, put};

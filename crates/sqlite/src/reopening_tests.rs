@@ -39,6 +39,7 @@ const JOBS: &[&str] = &[
     "SELECT note FROM log WHERE 0",
     "SELECT name, rootpage FROM sqlite_schema WHERE name = 'log'",
     "PRAGMA main.data_version",
+    "DROP TABLE IF EXISTS missing",
     "SELECT * FROM pragma_index_list('jobs')",
 ];
 

@@ -62,12 +62,15 @@ pub(crate) struct Watch {
 impl Sql {
     /// Runs a statement, and returns the number of rows that it has changed.
     pub fn execute(&self, statement: &str, parameters: impl Params) -> Result<usize> {
-        self.run(statement, |statement| {
-            // After a statement that writes nothing, SQLite has the number of an earlier one.
+        let total = || self.connection().map(|connection| connection.lock().total_changes());
+        let before = total()?;
+        let changed = self.run(statement, |statement| {
             statement
                 .execute(parameters)
                 .map(|changed| if statement.readonly() { 0 } else { changed })
-        })
+        })?;
+        // After a statement that writes nothing, SQLite has the number of an earlier one.
+        Ok(if total()? == before { 0 } else { changed })
     }
 
     /// Runs a statement, and converts its first row with `read`. Without a row, it fails with
@@ -130,8 +133,11 @@ impl Sql {
             }
 
             let reported = self.changes.lock().reported;
+            let total = connection.total_changes();
             let result = run(&mut statement)?;
-            self.changes.lock().note_statement(connection.changes(), reported);
+            if connection.total_changes() > total {
+                self.changes.lock().note_statement(connection.changes(), reported);
+            }
             Ok(result)
         });
         result.map_err(|error| {

@@ -128,10 +128,10 @@ impl<A> Output<'_, A> {
         applying(command);
     }
 
-    /// A call of `apply` has ended. Of a failed one, nothing else counts.
+    /// A call of `apply` has ended. A failed one has no changes and no events, but it may have a reply.
     fn add_digest(&mut self, effects: Effects, hash_of_reply: u64) {
         let (changes, reply) = if effects.has_failed {
-            (FAILED_DIGEST, 0)
+            (FAILED_DIGEST, hash_of_reply)
         } else {
             (effects.changes, hash_of_reply.wrapping_add(effects.events))
         };

@@ -280,7 +280,10 @@ fn without_confirmation_the_same_mistake_loses_acknowledged_commands() {
 fn assert_no_alarm(seeds: Range<u64>, adapt: fn(Scenario) -> Scenario) {
     let command = |random: &mut Random| random.below(1_000);
     let run = |scenario| {
-        let world = typed_world::<Chain<true>>(adapt(scenario), &command, Arc::new(|_| true), true);
+        let scenario = adapt(scenario);
+        // Hosts have their own procedure for an upgrade.
+        let upgrades = !scenario.has_hosts();
+        let world = typed_world::<Chain<true>>(scenario, &command, Arc::new(|_| true), upgrades);
         world.narrated(Box::new(|line| print_if_alone(line, &seeds))).run()
     };
     let verdict = Campaign::new(seeds.start, seeds.end - seeds.start).run_scenarios(run, |_| {});

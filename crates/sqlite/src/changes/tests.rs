@@ -80,6 +80,10 @@ fn the_order_of_the_writes_and_those_that_were_undone_do_not_count() {
                 "INSERT INTO # (a, b) VALUES (3, 3)",
                 "INSERT INTO # (a) VALUES (3); UPDATE # SET b = 3 WHERE a = 3",
             ),
+            (
+                "DELETE FROM # WHERE a = 2",
+                "DELETE FROM # WHERE a = 2; DROP TABLE IF EXISTS missing",
+            ),
             ("SELECT 1", "INSERT INTO # (a) VALUES (3); DELETE FROM # WHERE a = 3"),
             ("SELECT 1", "INSERT INTO # (a) VALUES (1); UPDATE # SET b = 0 WHERE a = 9"),
         ] {

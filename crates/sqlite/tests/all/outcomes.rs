@@ -260,13 +260,11 @@ async fn replies_without_a_majority_cost_their_callers_an_error_and_no_repair() 
     }
 }
 
-/// Waits until the log of each member has the hash of the last command. No other entry follows a command here.
+/// The leader records the hash of the last command within two seconds.
 async fn until_recorded(members: &[Member]) {
-    let last = members.iter().map(|member| member.status().last.index).max().unwrap();
-    tokio::time::sleep(Duration::from_millis(2_500)).await;
+    tokio::time::sleep(Duration::from_secs(3)).await;
     for member in members {
-        let has_record = async || (member.status().applied_index > last).then_some(());
-        eventually_async("the hash is in the log", has_record).await;
+        member.read(|_| ()).await.unwrap();
     }
 }
 
@@ -351,6 +349,22 @@ async fn programs_with_other_replies_confirm_each_other_and_compare_replies_agai
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert!(new[0].call(Command::Slip(1, Mistake::Reply)).await.unwrap_err().may_be_done());
     until_it_serves(&new[0], expected + 1).await;
+}
+
+#[tokio::test]
+async fn an_upgraded_member_that_writes_other_rows_is_repaired_and_serves_after_a_rollback() {
+    let cluster = Cluster::of(3);
+    let (mut members, _) = started(&cluster).await;
+    members.pop().unwrap().stop_gracefully(TIMEOUT).await;
+
+    let upgraded = start::<1, 1>(&cluster, 3);
+    assert!(upgraded.call(Command::Deposit(10)).await.unwrap_err().may_be_done());
+    until_it_serves(&members[0], 110).await;
+    let is_repaired = async || (upgraded.metrics().snapshots_loaded > 0).then_some(());
+    eventually_async("the member gets a copy", is_repaired).await;
+
+    upgraded.stop_gracefully(TIMEOUT).await;
+    until_it_serves(&start::<0, 0>(&cluster, 3), 110).await;
 }
 
 #[tokio::test]

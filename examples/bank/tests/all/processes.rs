@@ -60,6 +60,29 @@ fn the_guide_shows_this_program() {
     }
 }
 
+#[cfg(unix)]
+#[test]
+fn a_member_saves_its_state_and_exits_after_a_signal() {
+    use driftless_harness::{Signal, signal};
+
+    let cluster = Cluster::of(1);
+    let last_saved = || {
+        let status = driftless::internal::ask(&cluster.data_dir(1), Request::Status).unwrap();
+        let entry = status.lines().find_map(|line| line.split_once(", snapshot "));
+        entry.unwrap().1.parse::<u64>().unwrap_or(0)
+    };
+    let mut saved = 0;
+    for (name, stop) in [("alice", Signal::TERM), ("bob", Signal::INT)] {
+        let mut member = serve(&cluster, "serve", 1);
+        ask(&cluster, &format!("open {name} 100"));
+        assert!(last_saved() >= saved);
+        saved = last_saved() + 2;
+
+        signal(member.pid(), stop);
+        assert!(member.ended().success());
+    }
+}
+
 #[test]
 fn the_guide_leads_to_three_processes_a_new_column_and_a_backup() {
     if skip_without_unix("the export uses the socket of `driftless app`") {

@@ -66,6 +66,8 @@ impl OutcomeEntry {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct History {
     pub(crate) hash: OutcomeHash,
+    /// Whether some program has applied a command to `hash`.
+    has_begun: bool,
     /// The log has recorded the hash of a majority up to this entry.
     pub(crate) recorded_at: Index,
     /// The last entry that has chosen a state. Earlier hashes refute no state.
@@ -81,17 +83,19 @@ pub(crate) struct Contradiction {
 }
 
 impl History {
-    /// The version `program` of the state machine has computed an outcome in `entry`.
-    pub(crate) fn add(&mut self, entry: Index, digest: &OutcomeDigest, program: u32) {
+    /// This version of the state machine applies the next batch; `None` if it hashes no outcomes. Another version may hash
+    /// other replies, or only some of them.
+    pub(crate) fn use_program(&mut self, program: Option<u32>) {
+        let is_first = !std::mem::replace(&mut self.has_begun, true);
+        self.hash.program = program.filter(|_| is_first || self.hash.program == program);
+    }
+
+    /// The state machine has computed an outcome in `entry`.
+    pub(crate) fn add(&mut self, entry: Index, digest: &OutcomeDigest) {
         let hash = &mut self.hash;
         assert!(entry >= hash.at, "outcomes are added in log order");
 
-        if hash.at == Index(0) || hash.program == Some(program) {
-            hash.program = Some(program);
-            hash.replies = chain(hash.replies, entry, digest.reply);
-        } else {
-            hash.program = None;
-        }
+        hash.replies = chain(hash.replies, entry, digest.reply);
         if digest.changes != 0 {
             hash.changes = chain(hash.changes, entry, digest.changes);
         }
@@ -111,6 +115,7 @@ impl History {
             OutcomeEntry::Restart(restart) => {
                 let changes = if restart.of_changes { 0 } else { self.hash.changes };
                 self.hash = OutcomeHash { at: index, changes, replies: 0, program };
+                self.has_begun = true;
             }
         }
     }
@@ -123,6 +128,7 @@ impl History {
 
     pub(crate) fn put(&self, out: &mut BytesMut) {
         self.hash.put(out);
+        out.put_u8(self.has_begun.into());
         out.put_u64_le(self.recorded_at.0);
         out.put_u64_le(self.chosen_at.0);
         out.put_u8(self.contradiction.is_some().into());
@@ -136,6 +142,7 @@ impl History {
     pub(crate) fn take(reader: &mut Reader) -> Result<Self, DecodeError> {
         let mut history = Self {
             hash: OutcomeHash::take(reader)?,
+            has_begun: reader.bool("whether the hash has begun")?,
             recorded_at: Index(reader.u64("the last recorded outcome")?),
             chosen_at: Index(reader.u64("the last choice of a state")?),
             contradiction: None,

@@ -54,16 +54,14 @@ impl ApplyJob {
             commands: &self.commands,
             context: &self.context,
             sidecar: &|replies| {
-                self.sidecar.after(replies, |history, _| {
+                self.sidecar.after(replies, |history| {
                     if !replies.is_empty() {
                         history.skip_replies(self.through.index);
                     }
                 })
             },
             sidecar_with_outcomes: &|replies, digests| {
-                self.sidecar.after(replies, |history, program| {
-                    self.sidecar.add_outcomes(history, digests, program);
-                })
+                self.sidecar.after(replies, |history| self.sidecar.add_outcomes(history, digests))
             },
         })
     }
@@ -105,13 +103,12 @@ pub(super) struct PendingSidecar {
     /// The first entry of the batch.
     pub(super) first: Index,
     pub(super) later_ticks: Vec<Index>,
-    /// The version of the state machine, if the outcomes are hashed.
-    pub(super) program: Option<u32>,
+    pub(super) hashes_outcomes: bool,
 }
 
 impl PendingSidecar {
-    /// The sidecar as of the end of the batch. `add_outcomes` gets the version of the state machine.
-    fn after(&self, replies: &[Bytes], add_outcomes: impl FnOnce(&mut History, u32)) -> Bytes {
+    /// The sidecar as of the end of the batch.
+    fn after(&self, replies: &[Bytes], add_outcomes: impl FnOnce(&mut History)) -> Bytes {
         let mut sessions = Sessions::clone(&self.sessions);
         sessions.settle(&self.admitted, replies);
 
@@ -119,17 +116,17 @@ impl PendingSidecar {
         if let Some(owner) = &self.owner {
             members.set_owner(owner);
         }
-        if let Some(program) = self.program {
-            add_outcomes(&mut members.history, program);
+        if self.hashes_outcomes {
+            add_outcomes(&mut members.history);
         }
         sidecar::encode(&sessions, &members)
     }
 
-    fn add_outcomes(&self, history: &mut History, digests: &[OutcomeDigest], program: u32) {
+    fn add_outcomes(&self, history: &mut History, digests: &[OutcomeDigest]) {
         let entries =
             BatchEntries::new(self.first, &self.admitted, self.later_ticks.iter().copied());
         for digest in digests {
-            history.add(entries.of(digest.command), digest, program);
+            history.add(entries.of(digest.command), digest);
         }
     }
 }

@@ -149,9 +149,9 @@ impl Applier {
         BatchEntries::new(self.applied.index.next(), admitted, self.ticks.later_entries())
     }
 
-    /// The version of the state machine, if the outcomes of the current batch are hashed.
-    pub(crate) fn hashing_program(&self) -> Option<u32> {
-        self.program.filter(|_| self.members.agreed().protocol >= Version::RELEASE_0_3)
+    /// Whether the outcomes of the current batch are hashed.
+    pub(crate) fn hashes_outcomes(&self) -> bool {
+        self.program.is_some() && self.members.agreed().protocol >= Version::RELEASE_0_3
     }
 
     pub(crate) fn history(&self) -> &History {
@@ -254,7 +254,7 @@ impl Applier {
             owner: self.owner.clone(),
             first: self.applied.index.next(),
             later_ticks: self.ticks.later_entries().collect(),
-            program: self.hashing_program(),
+            hashes_outcomes: self.hashes_outcomes(),
         };
         Some(Box::new(ApplyJob { through: *through, commands: commands.clone(), context, sidecar }))
     }
@@ -416,18 +416,27 @@ impl Applier {
                 }
             }
         }
-        self.apply_outcome_entry(prepared.outcome_entry);
+        self.prepare_history(&prepared);
         prepared
     }
 
-    /// Applies the first entry of a batch, if that is about the outcomes.
-    fn apply_outcome_entry(&mut self, entry: Option<OutcomeEntry>) {
+    /// Applies the first entry of a batch if that is about the outcomes, and notes the program that applies the others.
+    fn prepare_history(&mut self, prepared: &Prepared) {
+        let entry = prepared.outcome_entry;
         self.discards_outcomes =
             matches!(entry, Some(OutcomeEntry::Restart(Restart { discards: true, .. })));
+        if self.discards_outcomes {
+            Arc::make_mut(&mut self.sessions).discard_replies();
+        }
+
+        let program = self.program;
         if let Some(entry) = entry {
             let index = self.applied.index.next();
-            let program = self.program;
             self.history_mut().apply(index, entry, program);
+        }
+        let has_work = !prepared.commands.is_empty() || !self.ticks.is_empty();
+        if has_work && self.members.agreed().protocol >= Version::RELEASE_0_3 {
+            self.history_mut().use_program(program);
         }
     }
 }

@@ -191,6 +191,13 @@ impl Sessions {
         }
     }
 
+    /// Drops all replies, because some may never be confirmed.
+    pub(crate) fn discard_replies(&mut self) {
+        for session in self.table.values_mut() {
+            self.reply_bytes -= session.drop_replies(usize::MAX);
+        }
+    }
+
     /// The outcome of a request in an open session.
     pub(crate) fn outcome(&self, id: SessionId, sequence: u64) -> CommandOutcome {
         let slot = self.table.get(&id).and_then(|session| {

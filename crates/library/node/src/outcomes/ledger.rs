@@ -55,6 +55,16 @@ pub(super) struct Difference {
     pub(super) since: Option<Time>,
 }
 
+/// The hashes that count for a majority.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Counted {
+    pub(super) counts_itself: bool,
+    /// Whether the peers count whose states are copies.
+    pub(super) counts_copies: bool,
+    /// No later outcome is confirmed.
+    pub(super) last: Index,
+}
+
 /// The result of comparing two hashes at one entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Match {
@@ -185,8 +195,7 @@ impl Ledger {
         &mut self,
         me: NodeId,
         members: &Membership,
-        counts_itself: bool,
-        counts_copies: bool,
+        Counted { counts_itself, counts_copies, last }: Counted,
     ) {
         let matched = |id: &NodeId| {
             if *id == me {
@@ -199,7 +208,7 @@ impl Ledger {
             is_majority(data_voters(members).filter_map(matched).filter(covers).count(), members)
         };
 
-        let entries = data_voters(members).filter_map(matched).map(|hash| hash.at);
+        let entries = data_voters(members).filter_map(matched).map(|hash| hash.at.min(last));
         let is_new = |at: &Index| {
             self.confirmed.is_none_or(|it| (it.at, it.program.is_some()) < (*at, true))
         };
@@ -239,6 +248,12 @@ impl Ledger {
     pub(super) fn difference(&mut self, peer: NodeId) -> Option<&mut Difference> {
         let confirmed = self.confirmed_through();
         self.peers.get_mut(&peer)?.difference.as_mut().filter(|it| it.at > confirmed)
+    }
+
+    /// The last entry at which `peer` has had the hash of this member. `None` if it announces no hashes.
+    pub(super) fn matched_through(&self, peer: NodeId) -> Option<Index> {
+        let peer = self.peers.get(&peer).filter(|peer| peer.report.own.is_some())?;
+        Some(peer.matched.map_or(Index(0), |hash| hash.at))
     }
 
     /// Whether the last compared hash of `peer` is not that of this member.

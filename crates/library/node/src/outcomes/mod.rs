@@ -12,7 +12,7 @@
 //! | `ledger.rs` | compares the hashes, and finds that of the majority |
 //! | `held.rs` | keeps the replies, the events and the reads that wait |
 //! | `announcer.rs` | decides when a peer gets the newest hash |
-//! | `handlers/` | connects these with the node, and appends the leader's entries |
+//! | `handlers/` | connects these with the node, decides when a copy counts, and appends the leader's entries |
 
 mod announcer;
 pub(crate) mod handlers;
@@ -23,6 +23,7 @@ use crate::port::Profile;
 use announcer::Announcer;
 use driftless_codec::Outcomes;
 use driftless_raft::{NodeId, Time};
+use handlers::copies::AwaitedVoter;
 use handlers::logging::LogTimers;
 use held::Held;
 use ledger::Ledger;
@@ -68,6 +69,7 @@ pub(crate) struct Confirmer {
     pub(crate) ledger: Ledger,
     pub(crate) held: Held,
     pub(crate) announcer: Announcer,
+    awaited_voter: Option<AwaitedVoter>,
     log_timers: LogTimers,
     /// When a hash or an entry is due.
     pub(crate) deadline: Option<Time>,

@@ -97,7 +97,7 @@ impl Node {
                 _ => others += 1,
             }
         }
-        own != void_digest(me) && !is_majority(others, members)
+        own != void_digest(me) && members.is_voter(me) && !is_majority(others, members)
     }
 
     fn refusal_of_choice(&self) -> Option<RequestError> {

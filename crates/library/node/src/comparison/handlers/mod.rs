@@ -177,11 +177,14 @@ impl Node {
     }
 
     /// Programs of different versions may encode one state differently, so only those of the agreed
-    /// versions take part. A member that was upgraded during a dispute still answers, so that a choice replaces its state.
+    /// versions take part. An upgraded member still answers during a dispute, or if it is refuted, so that its state is replaced.
     /// A member without a session is still replaying old comparisons.
     pub(crate) fn takes_part_in_comparisons(&self) -> bool {
+        let verdict = self.comparer.verdict();
         self.comparer.is_enabled()
-            && (self.has_agreed_versions() || self.comparer.verdict().needs_choice)
+            && (self.has_agreed_versions()
+                || verdict.needs_choice
+                || verdict.replay_mismatch.is_some())
             && self.requests.proposals.session().is_some()
             && !self.is_witness()
             && !self.storage.repair.lacks_snapshot()

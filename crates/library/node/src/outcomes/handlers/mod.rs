@@ -1,13 +1,14 @@
 //! The steps of confirming outcomes that depend on the rest of the node. `outcomes/mod.rs` explains them.
 
+pub(super) mod copies;
 pub(super) mod logging;
 
 use crate::Node;
-use crate::apply::answers::data_voters;
 use crate::apply::history::{Contradiction, OutcomeEntry};
 use crate::outcomes::Confirmation;
 use crate::outcomes::announcer::Need;
 use crate::outcomes::held::{HeldReply, HeldState};
+use crate::outcomes::ledger::Counted;
 use crate::port::{Action, Answer, Report, RequestError};
 use crate::requests::proposals::Caller;
 use bytes::Bytes;
@@ -52,14 +53,19 @@ impl Node {
 
     /// The state machine has computed these outcomes in the current batch.
     pub(crate) fn add_outcomes(&mut self, digests: &[OutcomeDigest]) {
-        let program = self.applier.hashing_program();
-        let Some(program) = program.filter(|_| !digests.is_empty()) else { return };
+        if !self.outcomes.ledger.is_empty() {
+            // The batch may have mixed two programs.
+            self.outcomes.ledger.add(self.applier.history().hash);
+        }
+        if digests.is_empty() || !self.applier.hashes_outcomes() {
+            return;
+        }
         self.comparer.has_reply_digests = true;
 
         let entries = self.applier.batch_entries();
         let history = self.applier.history_mut();
         for digest in digests {
-            history.add(entries.of(digest.command), digest, program);
+            history.add(entries.of(digest.command), digest);
             self.outcomes.ledger.add(history.hash);
         }
     }
@@ -125,7 +131,11 @@ impl Node {
             self.contradict(at, actions);
         }
         if !self.outcomes.ledger.is_empty() {
-            self.count_outcomes();
+            let me = self.raft.id();
+            let members = self.applier.members();
+            let counts_itself = self.may_confirm() && !members.is_copy(me);
+            let originals = Counted { counts_itself, counts_copies: false, last: computed };
+            self.outcomes.ledger.count(me, members.membership(), originals);
         }
         self.release_confirmed(actions);
     }
@@ -134,19 +144,6 @@ impl Node {
         let member = self.raft.id();
         self.applier.history_mut().contradiction.get_or_insert(Contradiction { member, at });
         self.refute_state(at, actions);
-    }
-
-    /// A copy has the mistakes of its original. So it counts only while no voter disagrees, as in a comparison.
-    fn count_outcomes(&mut self) {
-        let me = self.raft.id();
-        let members = self.applier.members();
-        let ledger = &self.outcomes.ledger;
-        let disagrees = |id: &NodeId| ledger.differs_from(*id) && self.peers.reaches(*id);
-        let is_disputed =
-            members.tally().is_undecided || data_voters(members.membership()).any(disagrees);
-
-        let counts_itself = self.may_confirm() && !(is_disputed && members.is_copy(me));
-        self.outcomes.ledger.count(me, members.membership(), counts_itself, !is_disputed);
     }
 
     /// Whether the hash of this member counts. Before its session is open, its log may still have a record that refutes it.
@@ -177,13 +174,17 @@ impl Node {
     /// Confirms outcomes, and sends the hashes and the entries that are due.
     pub(crate) fn advance_outcomes(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         self.outcomes.deadline = None;
-        if self.outcomes.ledger.is_empty() || self.is_witness() {
+        if self.outcomes.ledger.is_empty() || !self.applier.hashes_outcomes() || self.is_witness() {
             return self.release_confirmed(actions);
         }
         self.judge_outcomes(actions);
+        let copies_count_at = self.count_copies(moment.now);
+        self.release_confirmed(actions);
+
         let frame_due_at = self.announce_outcomes(moment.now, actions);
         let entry_due_at = self.log_outcomes(moment, actions);
-        self.outcomes.deadline = frame_due_at.into_iter().chain(entry_due_at).min();
+        self.outcomes.deadline =
+            [copies_count_at, frame_due_at, entry_due_at].into_iter().flatten().min();
     }
 
     /// Returns when the next frame is due.

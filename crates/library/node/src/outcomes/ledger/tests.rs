@@ -5,12 +5,14 @@ use crate::apply::history::History;
 use driftless_machine::internal::OutcomeDigest;
 
 const ME: NodeId = NodeId(1);
+const ALL: Counted = Counted { counts_itself: true, counts_copies: true, last: Index(u64::MAX) };
 
 /// The hashes after the entries 1, 2, ..., which have these changes and replies.
 fn hashes(program: u32, outcomes: impl IntoIterator<Item = (u64, u64)>) -> Vec<OutcomeHash> {
     let mut history = History::default();
+    history.use_program(Some(program));
     let add = |(entry, (changes, reply))| {
-        history.add(Index(entry), &OutcomeDigest { command: None, changes, reply }, program);
+        history.add(Index(entry), &OutcomeDigest { command: None, changes, reply });
         history.hash
     };
     (1..).zip(outcomes).map(add).collect()
@@ -61,7 +63,7 @@ fn exactly_the_outcomes_that_a_majority_shares_with_this_member_are_confirmed() 
 
             let applied = *announced[0].last().unwrap();
             assert_eq!(ledger.judge(Index(applied as u64), Index(0)), None, "seed {seed}");
-            ledger.count(ME, &members, true, true);
+            ledger.count(ME, &members, ALL);
 
             let shares = |member: usize, through: usize| {
                 let is_equal = |count: usize| outcomes[member][..count] == outcomes[0][..count];
@@ -85,8 +87,25 @@ fn only_the_changes_count_between_programs_and_the_record_says_so() {
         let mut ledger = ledger_with(&hashes(0, [(5, 7)]));
         ledger.received(NodeId(2), report(hashes(program, [outcome])[0]));
         assert_eq!(ledger.judge(Index(1), Index(0)), None, "one peer refutes nothing");
-        ledger.count(ME, &members, true, true);
+        ledger.count(ME, &members, ALL);
         assert_eq!(ledger.confirmed().map(|hash| hash.program), expected, "{program} {outcome:?}");
+    }
+}
+
+/// A state machine on bytes may hash some replies in one version, and others in the next.
+#[test]
+fn replies_do_not_count_once_another_program_has_applied_a_batch_even_without_a_digest() {
+    for (programs, expected) in [
+        (&[Some(1), Some(1)][..], Some(1)),
+        (&[Some(0), Some(1)], None),
+        (&[Some(0), Some(1), Some(0)], None),
+        (&[None, Some(1)], None),
+    ] {
+        let mut history = History::default();
+        for program in programs {
+            history.use_program(*program);
+        }
+        assert_eq!(history.hash.program, expected, "{programs:?}");
     }
 }
 
@@ -124,7 +143,7 @@ fn a_learner_a_copy_in_a_dispute_and_a_withdrawn_hash_do_not_count() {
             ledger.received(NodeId(peer), *report);
             ledger.judge(Index(1), Index(0));
         }
-        ledger.count(ME, &members, true, counts_copies);
+        ledger.count(ME, &members, Counted { counts_copies, ..ALL });
         assert_eq!(ledger.confirmed().is_some(), is_confirmed, "{peer} {reports:?}");
     }
 }
@@ -140,6 +159,6 @@ fn a_snapshot_is_confirmed_by_a_hash_that_has_arrived_before_it() {
 
     ledger.begin(hash);
     ledger.judge(Index(9), Index(0));
-    ledger.count(ME, &members, true, true);
+    ledger.count(ME, &members, ALL);
     assert_eq!(ledger.confirmed(), Some(hash));
 }
