@@ -152,5 +152,5 @@ pub mod internal {
     pub use crate::observer::{EventKind, MemberView, Observation, Observer, StepInput};
     pub use crate::scenario::defaults::DEFAULT_OPTIONS_SEEDS;
     pub use crate::shrink::{Shrunk, shrink};
-    pub use crate::typed::typed_world;
+    pub use crate::typed::{Unrelated, typed_world};
 }

@@ -378,7 +378,7 @@ impl<A: Backend> RemoteApp for Callers<'_, A> {
 }
 
 /// A model in which no request affects another request.
-struct Unrelated;
+pub struct Unrelated;
 
 impl Model for Unrelated {
     type State = ();

@@ -24,7 +24,7 @@ pub struct Outcomes {
     pub own: Option<OutcomeHash>,
     /// The newest hash of which the sender knows that a majority had it.
     pub confirmed: Option<OutcomeHash>,
-    /// Whether the sender's state is a copy that no comparison has confirmed.
+    /// Whether the sender has copied its state or its hash, which is not confirmed yet.
     pub is_copy: bool,
     /// Whether the sender has contradicted the hash of a majority.
     pub contradicts: bool,

@@ -72,7 +72,7 @@ impl fmt::Display for StateProblem {
             }
             Self::ReplayMismatch => {
                 "refuses requests, because it has computed other results than a majority had: if no \
-                 member repairs it, run the previous program and increase `VERSION`, or run `choose-state`"
+                 member repairs it, run the previous program, or `choose-state`"
             }
             Self::Differs => "has diverged from the majority, and waits for a repair",
             Self::OtherHistory => {

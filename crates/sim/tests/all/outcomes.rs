@@ -1,8 +1,7 @@
 //! Confirmed outcomes: one member computes differently, and clients lose nothing that they have seen.
 
 use bytes::Bytes;
-use driftless_sim::internal::typed_world;
-use driftless_sim::linearizable::Model;
+use driftless_sim::internal::{Unrelated, typed_world};
 use driftless_sim::node::machine::StateMachine;
 use driftless_sim::node::raft::NodeId;
 use driftless_sim::random::Random;
@@ -165,26 +164,6 @@ impl<const CONFIRMS: bool> Workload<Typed<Chain<CONFIRMS>>> for Callers {
 }
 
 const LOST: &str = "a client has seen an outcome that the cluster has lost";
-
-/// The chain itself shows the order of the commands.
-struct Unrelated;
-
-impl Model for Unrelated {
-    type State = ();
-    type Input = u64;
-    type Output = ();
-    type Key = u64;
-
-    fn key(&self, request: &u64) -> u64 {
-        *request
-    }
-
-    fn initial(&self, _: &u64) {}
-
-    fn step(&self, (): &(), _: &u64, _: Option<&()>) -> Option<()> {
-        Some(())
-    }
-}
 
 /// Whether a fault could make the cluster serve unconfirmed, or discard entries.
 fn ends_confirmation(fault: Fault) -> bool {

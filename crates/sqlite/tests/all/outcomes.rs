@@ -20,6 +20,8 @@ enum Command {
     Deposit(i64),
     /// A deposit of 1, in which one member makes a mistake.
     Slip(usize, Mistake),
+    /// A deposit of 1, in which two members make different mistakes.
+    SlipTwice([(usize, Mistake); 2]),
     /// A deposit of 1, after which each member gives another reply.
     Chat,
     /// A deposit of 1, before which these members wait while the file exists.
@@ -54,6 +56,9 @@ impl<const FEE: i64, const VERSION: usize> SqlApp for Bank<FEE, VERSION> {
                 return Ok((balance(sql)?, VERSION));
             }
             Command::Slip(id, kind) if is_member(*id) => mistake = Some(*kind),
+            Command::SlipTwice(slips) => {
+                mistake = slips.iter().find(|(id, _)| is_member(*id)).map(|(_, kind)| *kind);
+            }
             Command::Hang(ids, file) if ids.iter().any(|id| is_member(*id)) => {
                 while file.exists() {
                     std::thread::sleep(Duration::from_millis(5));
@@ -260,6 +265,23 @@ async fn replies_without_a_majority_cost_their_callers_an_error_and_no_repair() 
     }
 }
 
+#[tokio::test]
+async fn a_repaired_member_does_not_confirm_the_reply_that_it_has_copied() {
+    for offset in [0, 1] {
+        let cluster = Cluster::of(3);
+        let (members, leader) = started(&cluster).await;
+        let other = (leader + offset) % 3 + 1;
+
+        let command = Command::SlipTwice([(leader, Mistake::Row), (other, Mistake::Reply)]);
+        let result = members[other - 1].call(command).await;
+        assert!(result.as_ref().is_err_and(CallError::may_be_done), "{result:?}");
+        for member in &members {
+            until_it_serves(member, 101).await;
+        }
+        assert_eq!(kept_states(&cluster, 6 - leader - other), 0);
+    }
+}
+
 /// The leader records the hash of the last command within two seconds.
 async fn until_recorded(members: &[Member]) {
     tokio::time::sleep(Duration::from_secs(3)).await;
@@ -312,6 +334,10 @@ async fn members_that_all_contradict_the_log_refuse_also_after_a_restart_until_a
                 "{error}"
             );
         }
+        let client = Client::<Sqlite<Bank<1>>>::connect("bank", cluster.clients()).await.unwrap();
+        let error = client.with_timeout(3 * A_WHILE).call(Command::Deposit(1)).await.unwrap_err();
+        assert!(error.to_string().contains("choose-state"), "{error}");
+
         for member in changed {
             member.stop_gracefully(TIMEOUT).await;
         }

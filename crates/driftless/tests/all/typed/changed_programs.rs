@@ -285,6 +285,34 @@ async fn after_a_crash_a_changed_program_serves_only_once_the_operator_accepts_i
 }
 
 #[tokio::test]
+async fn a_changed_program_does_not_rewrite_the_commands_after_the_last_comparison() {
+    for count in [1, 3] {
+        let members = Members::new(count);
+        let running = start_all::<0, 0>(&members);
+        for member in &running {
+            until("it is compared", async || member.watch_comparison().borrow().is_confirmed).await;
+        }
+        for _ in 0..2 {
+            running[0].call(Command::Deposit(100)).await.unwrap();
+        }
+        // The hashes enter the log within three seconds.
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        until_all_read(&running, 200).await;
+        crash(running).await;
+
+        let changed = start_all::<1, 0>(&members);
+        for member in &changed {
+            let error = balance(member).await.unwrap_err().to_string();
+            assert!(error.contains("previous program"), "{error}");
+        }
+        for member in changed {
+            member.stop_gracefully(TIMEOUT).await;
+        }
+        until_all_read(&start_all::<0, 0>(&members), 200).await;
+    }
+}
+
+#[tokio::test]
 async fn one_member_with_a_changed_replay_gets_the_state_of_the_others() {
     let (members, mut running) = compared_cluster(3).await;
     running.pop().unwrap().stop().await;

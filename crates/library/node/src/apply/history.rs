@@ -70,6 +70,8 @@ pub(crate) struct History {
     has_begun: bool,
     /// The log has recorded the hash of a majority up to this entry.
     pub(crate) recorded_at: Index,
+    /// Another member has computed the hash up to this entry. A comparison cannot confirm the replies among these outcomes.
+    pub(crate) copied_at: Index,
     /// The last entry that has chosen a state. Earlier hashes refute no state.
     pub(crate) chosen_at: Index,
     pub(crate) contradiction: Option<Contradiction>,
@@ -116,6 +118,7 @@ impl History {
                 let changes = if restart.of_changes { 0 } else { self.hash.changes };
                 self.hash = OutcomeHash { at: index, changes, replies: 0, program };
                 self.has_begun = true;
+                self.copied_at = Index(0);
             }
         }
     }
@@ -130,6 +133,7 @@ impl History {
         self.hash.put(out);
         out.put_u8(self.has_begun.into());
         out.put_u64_le(self.recorded_at.0);
+        out.put_u64_le(self.copied_at.0);
         out.put_u64_le(self.chosen_at.0);
         out.put_u8(self.contradiction.is_some().into());
         if let Some(Contradiction { member, at }) = self.contradiction {
@@ -144,6 +148,7 @@ impl History {
             hash: OutcomeHash::take(reader)?,
             has_begun: reader.bool("whether the hash has begun")?,
             recorded_at: Index(reader.u64("the last recorded outcome")?),
+            copied_at: Index(reader.u64("the last copied outcome")?),
             chosen_at: Index(reader.u64("the last choice of a state")?),
             contradiction: None,
         };

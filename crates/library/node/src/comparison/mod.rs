@@ -67,7 +67,7 @@ pub(crate) struct Comparer {
     recoveries: u32,
     /// Whether this process has loaded a snapshot.
     was_restored: bool,
-    /// Whether the state machine has ever reported a digest of a reply, as a typed one does.
+    /// Whether the state machine hashes its replies but not its changes, as an `App` does.
     pub(crate) has_reply_digests: bool,
 }
 

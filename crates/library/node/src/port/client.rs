@@ -218,7 +218,7 @@ pub enum RequestError {
     )]
     ReplayMismatch,
     /// This member has applied the command, but no majority has confirmed its outcome.
-    #[error("this member has applied the command, but no majority has confirmed its outcome")]
+    #[error("no majority has confirmed the outcome of the command on this member")]
     Unconfirmed,
     /// No state was chosen, because the members agree, or a majority of them does.
     #[error("there is nothing to choose: the members agree on their state, or a majority does")]

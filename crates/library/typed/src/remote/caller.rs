@@ -16,6 +16,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The first pause before a call is repeated.
 const PAUSE_MIN_US: u64 = 2_000;
+/// For this long, the failure of an attempt explains a timeout better than a missing connection does.
+const RECENT_US: u64 = 2_000_000;
 /// The keys from here on belong to the requests that open sessions.
 const OPENING_KEYS: u64 = u64::MAX - 1;
 
@@ -345,9 +347,11 @@ impl Caller {
     fn expire(&mut self, key: u64) {
         let call = self.calls.get_mut(&key).expect("only calls have deadlines");
         call.may_be_done |= call.sent_at.is_some() && call.origin.is_some();
-        let error = match &self.last_cause {
+        let error = match self.last_cause.as_ref().filter(|(at, _)| *at >= call.began) {
+            // The client leaves a member that refuses, so it may have no connection at this moment.
+            Some((at, cause)) if call.deadline.since(*at) <= RECENT_US => cause.clone(),
             _ if self.link.welcome().is_none() => self.link.why_closed(),
-            Some((at, cause)) if *at >= call.began => cause.clone(),
+            Some((_, cause)) => cause.clone(),
             _ if call.sent_at.is_none() && self.held_since.is_some() => CallError::Busy,
             _ => unavailable("no answer in time", false),
         };

@@ -19,6 +19,13 @@ pub(in crate::outcomes) struct AwaitedVoter {
 }
 
 impl Node {
+    /// Whether this member has a copy of a state that no comparison has confirmed, or of outcomes that no majority has.
+    pub(super) fn is_copy(&self) -> bool {
+        let history = self.applier.history();
+        let confirmed = history.recorded_at.max(self.outcomes.ledger.confirmed_through());
+        history.copied_at > confirmed || self.applier.members().is_copy(self.raft.id())
+    }
+
     /// Confirms the outcomes whose majority needs a copy. Returns when to try again.
     pub(super) fn count_copies(&mut self, now: Time) -> Option<Time> {
         let me = self.raft.id();
@@ -26,7 +33,7 @@ impl Node {
         let ledger = &self.outcomes.ledger;
         let connected =
             || data_voters(members.membership()).copied().filter(|id| self.peers.reaches(*id));
-        let has_copy = members.is_copy(me)
+        let has_copy = self.is_copy()
             || data_voters(members.membership()).any(|id| ledger.report_of(*id).is_copy);
         if !has_copy
             || members.tally().is_undecided

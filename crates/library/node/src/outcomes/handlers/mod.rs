@@ -44,6 +44,10 @@ impl Node {
         self.outcomes.held.discard(actions);
         self.hold_state(state);
 
+        if self.applier.members().is_copy(self.raft.id()) {
+            let history = self.applier.history_mut();
+            history.copied_at = history.hash.at;
+        }
         let history = self.applier.history();
         self.outcomes.ledger.begin(history.hash);
         if let Some(Contradiction { at, .. }) = history.contradiction {
@@ -60,7 +64,7 @@ impl Node {
         if digests.is_empty() || !self.applier.hashes_outcomes() {
             return;
         }
-        self.comparer.has_reply_digests = true;
+        self.comparer.has_reply_digests = !self.outcomes.hashes_changes;
 
         let entries = self.applier.batch_entries();
         let history = self.applier.history_mut();
@@ -133,7 +137,7 @@ impl Node {
         if !self.outcomes.ledger.is_empty() {
             let me = self.raft.id();
             let members = self.applier.members();
-            let counts_itself = self.may_confirm() && !members.is_copy(me);
+            let counts_itself = self.may_confirm() && !self.is_copy();
             let originals = Counted { counts_itself, counts_copies: false, last: computed };
             self.outcomes.ledger.count(me, members.membership(), originals);
         }
@@ -216,7 +220,7 @@ impl Node {
         Outcomes {
             own: self.may_confirm().then_some(history.hash),
             confirmed: self.outcomes.ledger.confirmed(),
-            is_copy: self.applier.members().is_copy(self.raft.id()),
+            is_copy: self.is_copy(),
             contradicts: history.contradiction.is_some(),
             has_callers: self.outcomes.delays_replies()
                 && self.outcomes.announcer.has_callers(now, has_request),
