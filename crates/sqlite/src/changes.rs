@@ -8,7 +8,7 @@
 //! `REPLACE` deletes, but the new row counts.
 
 use crate::catalogue::texts;
-use crate::contents::{COMPARED_TABLES, put};
+use crate::compared::{COMPARED_TABLES, put};
 use parking_lot::Mutex;
 use rusqlite::functions::FunctionFlags;
 use rusqlite::hooks::Action;

@@ -2,10 +2,10 @@
 //! The files themselves differ, because the members cut the log into different batches.
 
 use crate::catalogue::OF_APPLICATION;
+use crate::compared::{COMPARED_TABLES, put};
 use crate::trouble::{MachineFailure, Trouble};
 use crate::views::View;
 use driftless_machine::Snapshot;
-use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Result};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::mpsc;
@@ -13,12 +13,6 @@ use std::{io, thread};
 use twox_hash::XxHash64;
 
 const PIECE_BYTES: usize = 256 << 10;
-
-/// The condition for the compared tables in `pragma_table_list`. Of a full-text index, only the texts and their lengths are
-/// compared, because its segments may depend on the batches.
-pub(crate) const COMPARED_TABLES: &str = "
-    schema = 'main' AND name NOT GLOB '_driftless*' AND (name NOT GLOB 'sqlite_*' OR name = 'sqlite_sequence')
-    AND (type = 'table' OR type = 'shadow' AND (name GLOB '*_content' OR name GLOB '*_docsize' OR name GLOB '*_node'))";
 
 /// The statements that read the rows.
 const SELECT_EACH_TABLE: &str = "
@@ -102,20 +96,6 @@ impl Encoder<'_> {
     fn pass_on(&mut self) {
         self.is_wanted = self.is_wanted && (self.take)(std::mem::take(&mut self.piece));
     }
-}
-
-/// Passes the encoding of `value` to `write`.
-pub(crate) fn put(value: ValueRef<'_>, mut write: impl FnMut(&[u8])) {
-    let (kind, number, bytes): (u8, u64, &[u8]) = match value {
-        ValueRef::Null => (0, 0, &[]),
-        ValueRef::Integer(number) => (1, number as u64, &[]),
-        ValueRef::Real(number) => (2, number.to_bits(), &[]),
-        ValueRef::Text(bytes) => (3, bytes.len() as u64, bytes),
-        ValueRef::Blob(bytes) => (4, bytes.len() as u64, bytes),
-    };
-    write(&[kind]);
-    write(&number.to_le_bytes());
-    write(bytes);
 }
 
 /// The contents of a view. A thread keeps the statement open between two reads, and works only during a read, so that

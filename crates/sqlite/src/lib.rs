@@ -46,7 +46,7 @@
 // | `schema.rs`, `catalogue.rs` | migrations, and the objects of a schema |
 // | `files.rs`, `wal.rs`, `full_disk.rs` | the files of a member, their syncs and their size |
 // | `pages.rs`, `export.rs`, `contents.rs` | copies of the database for members and for operators, and the bytes by which members compare it |
-// | `changes.rs` | the hash of the rows that a command writes |
+// | `changes.rs`, `compared.rs` | the hash of the rows that a command writes, and the tables that count |
 // | `arrivals.rs` | a database from another member, or from before the cluster |
 // | `test_disk.rs` | power cuts in a simulation |
 
@@ -57,6 +57,7 @@ mod arrivals;
 mod authorizer;
 mod catalogue;
 mod changes;
+mod compared;
 mod contents;
 mod database;
 mod deferred;

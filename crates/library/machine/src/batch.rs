@@ -1,6 +1,6 @@
 //! The input of [`StateMachine::apply`](crate::StateMachine::apply).
 
-use crate::internal::OutcomeDigest;
+use crate::outcomes::OutcomeDigest;
 use bytes::Bytes;
 use std::time::Duration;
 

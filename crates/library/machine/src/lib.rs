@@ -7,6 +7,7 @@
 mod batch;
 #[doc(hidden)]
 pub mod internal;
+mod outcomes;
 mod state;
 
 pub use batch::{AppliedPosition, Batch, BatchContext, Tick};

@@ -1,10 +1,9 @@
 //! The internal interface of `Typed` and the server's store to the node. It may change in any version.
 
 mod checkpoint;
-mod outcomes;
 
+pub use crate::outcomes::{OutcomeDigest, UnconfirmedState};
 pub use checkpoint::{Checkpoint, CheckpointFiles, Conversion, Converter, Forkable, Release};
-pub use outcomes::{OutcomeDigest, UnconfirmedState};
 
 use crate::StateMachine;
 use crate::batch::{AppliedPosition, Batch};
