@@ -17,7 +17,7 @@ pub struct OutcomeHash {
     pub program: Option<u32>,
 }
 
-/// What a member knows about the outcomes. Each such message replaces the previous one.
+/// A member's report of its outcomes. Each report replaces the previous one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Outcomes {
     /// The newest hash of the sender, unless its state must not count.

@@ -48,7 +48,7 @@ struct StateAfter {
 }
 
 impl Gate {
-    /// What a read of the state after `step` must wait for. The caller has locked that state.
+    /// The confirmation that a read of the state after `step` still needs. The caller has locked that state.
     pub(crate) fn awaited(self: &Arc<Self>, step: u64) -> Option<AwaitedStep> {
         let Progress { confirmed, refusals, .. } = *self.0.lock();
         (confirmed < Some(step)).then(|| AwaitedStep { gate: self.clone(), step, refusals })

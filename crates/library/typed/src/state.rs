@@ -84,7 +84,7 @@ impl<A: BackendTypes> State<A> {
         locked
     }
 
-    /// What the result of a read of `replica` must wait for.
+    /// The confirmation that a read of `replica` still needs.
     pub(crate) fn awaited_by(&self, replica: &Replica<A>) -> Option<AwaitedStep> {
         if (A::RULES.confirms_outcomes)() { self.gate.awaited(replica.steps) } else { None }
     }

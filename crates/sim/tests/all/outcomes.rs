@@ -67,7 +67,7 @@ enum Slip {
     InReplay,
 }
 
-/// What the unreliable member has computed, and what the clients have seen.
+/// The mistakes of the unreliable member, and the values that the clients have seen.
 #[derive(Default)]
 struct Record {
     slip: Slip,
