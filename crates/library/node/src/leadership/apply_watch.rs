@@ -131,6 +131,11 @@ impl SlowApply {
         self.batch.as_ref().is_some_and(|batch| now.since(batch.began) >= self.slow_after_us)
     }
 
+    /// Whether a peer that has been in one batch since `began` has had the time to announce that it is not fit.
+    pub(crate) fn is_announced(&self, now: Time, began: Time) -> bool {
+        now.since(began) >= self.slow_after_us + self.slow_after_us / QUESTIONS
+    }
+
     /// When a leader must ask the voters next.
     pub(crate) fn deadline(&self) -> Option<Time> {
         let batch = self.batch.as_ref()?;

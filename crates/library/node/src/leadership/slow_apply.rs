@@ -2,6 +2,7 @@
 //! `leadership/apply_watch.rs` decides when.
 
 use crate::Node;
+use crate::apply::answers::{data_voters, is_majority};
 use crate::port::{Action, Report};
 use driftless_codec::{ApplyProbe, PeerFrame};
 use driftless_raft::{Moment, NodeId, Role, Time};
@@ -44,8 +45,9 @@ impl Node {
                 let is_fit = if self.raft.membership().learners.contains(&self.raft.id()) {
                     !self.is_corrupt() && !self.storage.space.is_low()
                 } else {
+                    let is_faster = self.slow_apply.on_question(now, last);
                     // A snapshot may hold the state, although no batch waits for it yet.
-                    self.slow_apply.on_question(now, last)
+                    (is_faster || self.could_confirm_as_leader(now, peer))
                         && self.why_unfit(now).is_none()
                         && !self.snapshots.is_saving()
                 };
@@ -66,6 +68,18 @@ impl Node {
                 }
             }
         }
+    }
+
+    /// Whether the outcomes of this member wait for a majority, although it reaches enough fit voters besides `leader`.
+    /// Some of them then get no entries from that leader, so even an equally slow successor ends the outage.
+    fn could_confirm_as_leader(&self, now: Time, leader: NodeId) -> bool {
+        let members = self.raft.membership();
+        let could_confirm = |id: &&NodeId| {
+            **id == self.raft.id()
+                || **id != leader && self.peers.reaches(**id) && !self.fitness_of(**id).is_unfit
+        };
+        self.outcomes.waiting_since().is_some_and(|since| self.slow_apply.is_announced(now, since))
+            && is_majority(data_voters(members).filter(could_confirm).count(), members)
     }
 
     /// Hands over to the best of the voters that have applied the batch.

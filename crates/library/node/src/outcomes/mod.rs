@@ -22,7 +22,7 @@ mod ledger;
 use crate::port::Profile;
 use announcer::Announcer;
 use driftless_codec::Outcomes;
-use driftless_raft::{NodeId, Time};
+use driftless_raft::{Index, NodeId, Time};
 use handlers::copies::AwaitedVoter;
 use handlers::logging::LogTimers;
 use held::Held;
@@ -70,6 +70,8 @@ pub(crate) struct Confirmer {
     pub(crate) held: Held,
     pub(crate) announcer: Announcer,
     awaited_voter: Option<AwaitedVoter>,
+    /// An outcome of this member that is not confirmed, and when it was computed.
+    unconfirmed: Option<(Index, Time)>,
     log_timers: LogTimers,
     /// When a hash or an entry is due.
     pub(crate) deadline: Option<Time>,
@@ -83,6 +85,20 @@ impl Confirmer {
 
     pub(crate) fn delays_replies(&self) -> bool {
         self.confirmation == Confirmation::ByMajority
+    }
+
+    /// The newest outcome of this member is that of the entry `newest`.
+    fn note_progress(&mut self, now: Time, newest: Index) {
+        let confirmed = self.ledger.confirmed_through();
+        self.unconfirmed.take_if(|(at, _)| *at <= confirmed);
+        if confirmed < newest {
+            self.unconfirmed.get_or_insert((newest, now));
+        }
+    }
+
+    /// Since when replies have waited for a majority.
+    pub(crate) fn waiting_since(&self) -> Option<Time> {
+        self.unconfirmed.filter(|_| self.delays_replies()).map(|(_, since)| since)
     }
 
     pub(crate) fn received(&mut self, peer: NodeId, outcomes: Outcomes) {

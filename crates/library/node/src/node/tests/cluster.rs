@@ -75,7 +75,7 @@ impl Cluster {
         let founders = self.members.iter().filter(|(_, member)| !member.joined);
         let founders = Membership::of(founders.map(|(id, _)| NodeId(*id)));
         let member = self.members.get_mut(&id).expect("a member");
-        member.machine = Tally::default();
+        member.machine = Tally { is_compared: member.machine.is_compared, ..Tally::default() };
         member.stopped = None;
         member.dials.clear();
         member.asked.clear();
@@ -114,6 +114,7 @@ impl Cluster {
         let node = Node::new(options, identity, recovered, peers, &Durable::default(), moment);
         let mut node = node.expect("it starts");
         node.attach(&member.machine, &mut Vec::new());
+        node.enable_comparisons(&mut member.machine);
         member.node = Some(node);
         let running: Vec<u64> =
             self.members.iter().filter(|(_, m)| m.node.is_some()).map(|(id, _)| *id).collect();
@@ -196,10 +197,8 @@ impl Cluster {
     pub(super) fn flush(&mut self, id: u64) {
         let moment = self.moment();
         let mut actions = Vec::new();
-        if let Some(node) = self.members.get_mut(&id).and_then(|member| member.node.as_mut()) {
-            node.set_wall_clock(std::time::Duration::from_micros(moment.now.0));
-            node.flush(moment, &mut actions);
-            node.check_invariants();
+        if let Some(member) = self.members.get_mut(&id) {
+            member.flush(moment, &mut actions);
         }
         self.carry_out(id, actions);
     }
@@ -219,11 +218,11 @@ impl Cluster {
         let Some((id, event)) = self.queue.pop_front() else { return };
         let moment = self.moment();
         let mut actions = Vec::new();
-        if let Some(node) = self.members.get_mut(&id).and_then(|member| member.node.as_mut()) {
+        if let Some(member) = self.members.get_mut(&id)
+            && let Some(node) = &mut member.node
+        {
             node.handle(moment, event, &mut actions);
-            node.set_wall_clock(std::time::Duration::from_micros(moment.now.0));
-            node.flush(moment, &mut actions);
-            node.check_invariants();
+            member.flush(moment, &mut actions);
             self.carry_out(id, actions);
         }
     }

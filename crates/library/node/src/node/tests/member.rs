@@ -2,19 +2,20 @@
 //! immediately.
 
 use crate::Node;
+use crate::port::{Action, Condition, Machine, SnapshotFailure, Unused};
 use crate::port::{
     Answer, LogDone, LogJob, ReadFailure, ReplyTo, Report, SnapshotDone, SnapshotJob, StopReason,
 };
-use crate::port::{Condition, Machine, SnapshotFailure, Unused};
 use crate::{BatchOutcome, SnapshotPort};
 use bytes::Bytes;
 use driftless_codec::Entry;
 use driftless_log::SnapshotStore;
 use driftless_log::memory::MemoryDisk;
 use driftless_log::{KnownCluster, KnownPeer, Room, SnapshotMeta};
+use driftless_machine::internal::Abilities;
 use driftless_machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless_raft::GroupId;
-use driftless_raft::{HardState, NodeId, Position};
+use driftless_raft::{HardState, Moment, NodeId, Position};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::{self, BufRead};
 use std::time::Duration;
@@ -25,6 +26,8 @@ pub(super) struct Tally {
     pub(super) seen: Vec<Bytes>,
     pub(super) time_since: Option<u32>,
     pub(super) next_timer: Option<Duration>,
+    /// Whether the members compare their states, and confirm their outcomes.
+    pub(super) is_compared: bool,
 }
 
 impl StateMachine for Tally {
@@ -64,6 +67,18 @@ impl StateMachine for Tally {
 
     fn frees_space(command: &Bytes) -> bool {
         command.starts_with(b"free")
+    }
+
+    fn state_to_compare(&mut self) -> Option<Box<dyn Snapshot>> {
+        self.is_compared.then(|| StateMachine::snapshot(self))
+    }
+
+    fn reply_digest(&self, _: &Bytes) -> Option<u64> {
+        self.is_compared.then_some(1)
+    }
+
+    fn abilities() -> Abilities<Self> {
+        Abilities { confirms_outcomes: true, ..Abilities::default() }
     }
 }
 
@@ -169,6 +184,21 @@ impl TestMember {
             written_bytes: 0,
             asked: VecDeque::new(),
         }
+    }
+
+    /// Flushes the node if it runs, and computes the digests that it asks for.
+    pub(super) fn flush(&mut self, moment: Moment, actions: &mut Vec<Action>) {
+        let Some(node) = &mut self.node else { return };
+        node.set_wall_clock(Duration::from_micros(moment.now.0));
+        node.flush(moment, actions);
+        while let Some(mut job) =
+            node.freeze_for_comparison(moment, |it| it.of(&mut self.machine), actions)
+        {
+            let mut parts = std::iter::repeat_with(|| self.snapshots.compare(&mut job));
+            node.comparison_done(moment, parts.find_map(|done| done).unwrap(), 0, actions);
+            node.flush(moment, actions);
+        }
+        node.check_invariants();
     }
 }
 

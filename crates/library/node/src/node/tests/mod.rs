@@ -15,6 +15,7 @@ mod leader_requests;
 mod log_repair;
 mod member;
 mod members;
+mod outcomes;
 mod peers;
 mod promotions;
 mod slow_apply;

@@ -184,6 +184,7 @@ impl Node {
         self.judge_outcomes(actions);
         let copies_count_at = self.count_copies(moment.now);
         self.release_confirmed(actions);
+        self.outcomes.note_progress(moment.now, self.applier.history().hash.at);
 
         let frame_due_at = self.announce_outcomes(moment.now, actions);
         let entry_due_at = self.log_outcomes(moment, actions);
