@@ -70,7 +70,8 @@ impl Sql {
                 .map(|changed| if statement.readonly() { 0 } else { changed })
         })?;
         // After a statement that writes nothing, SQLite has the number of an earlier one.
-        Ok(if total()? == before { 0 } else { changed })
+        let is_stale = total()? == before && self.behaviour() == Behaviour::Release03;
+        Ok(if is_stale { 0 } else { changed })
     }
 
     /// Runs a statement, and converts its first row with `read`. Without a row, it fails with
