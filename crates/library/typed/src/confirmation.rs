@@ -6,6 +6,7 @@ use crate::error::{CallError, unavailable};
 use crate::feed::Feed;
 use driftless_machine::internal::UnconfirmedState;
 use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -23,7 +24,9 @@ struct Progress {
     confirmed: Option<u64>,
     /// The number of times that the waiting reads have failed.
     refusals: u64,
-    waiting: Vec<Waker>,
+    /// The number of reads that have had to wait. It gives each its key in `waiting`.
+    reads: u64,
+    waiting: BTreeMap<u64, Waker>,
 }
 
 /// The result of a read, which must not be shown before its state is confirmed.
@@ -35,6 +38,7 @@ pub struct Provisional<T> {
 
 pub(crate) struct AwaitedStep {
     gate: Arc<Gate>,
+    key: u64,
     step: u64,
     refusals: u64,
 }
@@ -50,8 +54,13 @@ struct StateAfter {
 impl Gate {
     /// The confirmation that a read of the state after `step` still needs. The caller has locked that state.
     pub(crate) fn awaited(self: &Arc<Self>, step: u64) -> Option<AwaitedStep> {
-        let Progress { confirmed, refusals, .. } = *self.0.lock();
-        (confirmed < Some(step)).then(|| AwaitedStep { gate: self.clone(), step, refusals })
+        let mut progress = self.0.lock();
+        if progress.confirmed >= Some(step) {
+            return None;
+        }
+        progress.reads += 1;
+        let Progress { reads: key, refusals, .. } = *progress;
+        Some(AwaitedStep { gate: self.clone(), key, step, refusals })
     }
 
     /// The current state, which is that after `step`.
@@ -74,7 +83,7 @@ impl Gate {
         change(&mut progress);
         let waiting = std::mem::take(&mut progress.waiting);
         drop(progress);
-        waiting.into_iter().for_each(Waker::wake);
+        waiting.into_values().for_each(Waker::wake);
     }
 }
 
@@ -154,14 +163,38 @@ impl AwaitedStep {
         if progress.confirmed >= Some(self.step) {
             return Poll::Ready(Ok(()));
         }
-        if !progress.waiting.last().is_some_and(|last| last.will_wake(waker)) {
-            progress.waiting.push(waker.clone());
-        }
+        progress.waiting.insert(self.key, waker.clone());
         Poll::Pending
+    }
+}
+
+impl Drop for AwaitedStep {
+    fn drop(&mut self) {
+        // A waker may own a task with another read, so it is dropped after the lock.
+        let waker = self.gate.0.lock().waiting.remove(&self.key);
+        drop(waker);
     }
 }
 
 /// The error of a read whose state was not confirmed.
 pub fn unconfirmed_read() -> CallError {
     unavailable("no majority has confirmed the state of this member", false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_read_that_gives_up_leaves_no_waker() {
+        let gate = Arc::<Gate>::default();
+        let reads = [1, 2].map(|step| gate.awaited(step).unwrap());
+        for read in reads.iter().chain(&reads) {
+            assert!(read.poll(Waker::noop()).is_pending());
+        }
+        assert_eq!(gate.0.lock().waiting.len(), 2);
+
+        drop(reads);
+        assert!(gate.0.lock().waiting.is_empty());
+    }
 }
