@@ -1,7 +1,7 @@
 //! Which commands may enter the log: those that every member can apply.
 
 use crate::backend_types::BackendTypes;
-use crate::encoding::{decode_request, encode_and_decode_request, fingerprint};
+use crate::encoding::{decode_command, encode_and_decode_request, fingerprint};
 use crate::entry::{Entry, Origin};
 use crate::error::CallError;
 use crate::panics::refusing_panics;
@@ -27,7 +27,9 @@ pub fn admit<A: BackendTypes>(
     command: &[u8],
     origin: Option<Origin>,
 ) -> Result<Admitted, CallError> {
-    refusing_panics(|| check::<A>(&decode_request(command)?, command, origin))
+    refusing_panics(|| {
+        check::<A>(&decode_command(command, A::RULES.dropped_fields)?, command, origin)
+    })
 }
 
 /// Encodes and checks a command of the member's own process.

@@ -69,7 +69,7 @@ pub use admission::{AGREEMENT_WAIT, Admitted, admit, admit_own};
 pub use confirmation::{Provisional, unconfirmed_read};
 pub use encoding::{
     Summary, decode_request, decode_strictly, decode_tolerantly, encode, encode_checked,
-    encode_request, encode_summarized, fingerprint, summarize,
+    encode_request, fingerprint, summarize,
 };
 pub use entry::{ClientAddress, Entry, Origin, failed, reply_in, succeeded, value_in};
 pub use error::{command_error, read_error, unavailable};

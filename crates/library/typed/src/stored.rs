@@ -1,8 +1,9 @@
-//! Decodes the commands and states that any version of the program has stored. No field is dropped in silence.
+//! Decodes the commands and states that any version of the program has stored. No data is dropped or changed in silence.
 
 use crate::backend_types::BackendTypes;
-use crate::encoding::{Undecodable, UnknownField, UnknownFields, decode_stored};
+use crate::encoding::{Field, Loss, Source, Undecodable, decode_own_command, decode_stored};
 use crate::failures::MemberError;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::cmp::Ordering;
 use std::fmt;
@@ -18,19 +19,23 @@ pub(crate) enum Stored {
 }
 
 /// Decodes what version `writer` has encoded, or says which program can.
-pub(crate) fn decode<A: BackendTypes, T: DeserializeOwned>(
+pub(crate) fn decode<A: BackendTypes, T: Serialize + DeserializeOwned>(
     what: Stored,
     bytes: &[u8],
     writer: u32,
 ) -> Result<T, MemberError> {
-    let unknown_fields = match writer.cmp(&A::RULES.version) {
-        Ordering::Less => UnknownFields::SkipOnly(A::RULES.dropped_fields),
-        // The new fields of a state have no effect before the members agree on their version.
-        Ordering::Greater if what != Stored::Command => UnknownFields::SkipNew,
-        Ordering::Equal | Ordering::Greater => UnknownFields::Refuse,
+    let decoded = match (writer.cmp(&A::RULES.version), what) {
+        (Ordering::Less, _) => {
+            decode_stored(bytes, Source::Other { dropped: A::RULES.dropped_fields })
+        }
+        (Ordering::Equal, Stored::Command) => decode_own_command(bytes),
+        (Ordering::Equal, _) => decode_stored(bytes, Source::Same),
+        (Ordering::Greater, Stored::Command) => {
+            decode_stored(bytes, Source::Other { dropped: &[] })
+        }
+        (Ordering::Greater, _) => decode_stored(bytes, Source::Unagreed),
     };
-    decode_stored(bytes, unknown_fields)
-        .map_err(|error| explain(what, &error, writer, A::RULES.version).into())
+    decoded.map_err(|error| explain(what, &error, writer, A::RULES.version).into())
 }
 
 pub(crate) fn foreign(what: &str) -> MemberError {
@@ -48,21 +53,21 @@ pub(crate) fn needs_newer_program(what: &str, needed: u32, own: u32) -> MemberEr
 
 #[cold]
 fn explain(what: Stored, error: &Undecodable, writer: u32, own: u32) -> String {
-    let remedy = match (writer.cmp(&own), &error.unknown_field) {
+    let remedy = match (writer.cmp(&own), &error.loss) {
         (Ordering::Greater, _) => format!("upgrade this member to version {writer}"),
         (Ordering::Equal, None) => {
             "run the program that wrote it, and increase `VERSION` whenever a type changes".into()
         }
-        (Ordering::Equal, Some(field)) => format!(
+        (Ordering::Equal, Some(loss)) => format!(
             "run the program that wrote it, and increase `VERSION` whenever a type changes. {}",
-            keep_or_drop(field)
+            keep_or_drop(loss)
         ),
         (Ordering::Less, None) => format!(
             "run version {writer}, or a program that still reads its types (`#[serde(default)]` \
              for a new field, `#[serde(rename)]` for a new name)"
         ),
-        (Ordering::Less, Some(field)) => {
-            format!("the data of that field would be lost. {}", keep_or_drop(field))
+        (Ordering::Less, Some(loss)) => {
+            format!("the data of that field would be lost. {}", keep_or_drop(loss))
         }
     };
     format!(
@@ -71,11 +76,18 @@ fn explain(what: Stored, error: &Undecodable, writer: u32, own: u32) -> String {
     )
 }
 
-fn keep_or_drop(UnknownField { owner, name }: &UnknownField) -> String {
-    format!(
-        "If the field has a new name, keep the stored name with `#[serde(rename = \"{name}\")]`. To \
-         drop its data, add `const DROPPED_FIELDS: &[&str] = &[\"{owner}.{name}\"];` to your `App`"
-    )
+fn keep_or_drop(loss: &Loss) -> String {
+    let (Loss::Dropped(Field { owner, name }) | Loss::Changed(Field { owner, name })) = loss;
+    let keep = match loss {
+        Loss::Dropped(_) => format!(
+            "If the field has a new name, keep the stored name with `#[serde(rename = \"{name}\")]`. To drop its data"
+        ),
+        Loss::Changed(_) => {
+            "Keep the type of the field, and the stored names of its variants. To accept the change"
+                .into()
+        }
+    };
+    format!("{keep}, add `const DROPPED_FIELDS: &[&str] = &[\"{owner}.{name}\"];` to your `App`")
 }
 
 impl fmt::Display for Stored {

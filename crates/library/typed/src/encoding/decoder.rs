@@ -1,8 +1,10 @@
 //! Turns MessagePack into serde's data model, and limits the nesting. The input may be any bytes.
 
 use super::error::Error;
-use super::reader::{Reader, Token};
+use super::layout::names_field;
+use super::reader::{Reader, Scalar, Token};
 use super::{EXTENSION, NIL, SOME};
+use crate::error::CallError;
 use crate::failures::EncodingError;
 use serde::Deserialize;
 use serde::de::value::{
@@ -19,6 +21,17 @@ pub(super) struct Decoder<'de> {
     last_text: &'de str,
     /// Before the value of a field, this is the name of its struct or enum.
     owner: &'static str,
+    /// Whether the decoder has given away data without knowing its use: to `tag`, `untagged`, `flatten` or `other`, or as a float
+    /// of another size.
+    pub(super) may_have_lost_data: bool,
+    /// The enums so far, if they are collected.
+    pub(super) enums: Option<Vec<Enum>>,
+}
+
+pub(super) struct Enum {
+    pub(super) name: &'static str,
+    /// The names and the aliases of its variants.
+    pub(super) variants: Names,
 }
 
 #[derive(Clone, Copy)]
@@ -27,8 +40,6 @@ pub(super) enum Mode {
     Tolerant,
     /// Like `Tolerant`, but skips only these fields, each of which has the form `Type.field`.
     Dropping(Names),
-    /// Like `Tolerant`, but refuses a struct in which a field seems to have a new name.
-    Newer,
     /// Refuses what programs could read differently: unknown fields, structs as arrays, and variants by
     /// their number.
     Strict,
@@ -40,18 +51,35 @@ impl Mode {
     /// Whether a struct may be an array, and a variant a number.
     #[inline]
     fn accepts_positions(self) -> bool {
-        matches!(self, Self::Tolerant | Self::Dropping(_) | Self::Newer)
+        matches!(self, Self::Tolerant | Self::Dropping(_))
     }
 }
 
 impl<'de> Decoder<'de> {
     pub(super) fn new(bytes: &'de [u8], mode: Mode, levels: u32) -> Self {
         let reader = Reader { rest: bytes };
-        Self { reader, mode, levels_left: levels, last_text: "", owner: "" }
+        Self {
+            reader,
+            mode,
+            levels_left: levels,
+            last_text: "",
+            owner: "",
+            may_have_lost_data: false,
+            enums: None,
+        }
     }
 
     pub(super) fn decode<T: Deserialize<'de>>(&mut self) -> Result<T, EncodingError> {
         T::deserialize(self).map_err(|error| EncodingError(error.to_string()))
+    }
+
+    /// Like [`Self::decode`], but refuses trailing bytes.
+    pub(super) fn decode_request<T: Deserialize<'de>>(&mut self) -> Result<T, CallError> {
+        let request = self.decode().map_err(|EncodingError(why)| CallError::Invalid(why))?;
+        match self.reader.rest.len() {
+            0 => Ok(request),
+            bytes => Err(CallError::Invalid(format!("the value has trailing bytes ({bytes})"))),
+        }
     }
 
     /// Decodes something that is one level deeper.
@@ -106,27 +134,6 @@ impl<'de> Decoder<'de> {
         })
     }
 
-    /// Visits the fields of a struct that a newer program has written. If one of `fields` is missing, and an unknown one
-    /// has data, the default value would replace that data.
-    fn visit_newer_struct<V: Visitor<'de>>(
-        &mut self,
-        length: u32,
-        name: &'static str,
-        fields: Names,
-        visitor: V,
-    ) -> Result<V::Value, Error> {
-        self.nested(|decoder| {
-            let entries = Elements::new(decoder, length, name);
-            let mut newer = NewerFields { entries, fields, known: 0, unknown_with_data: None };
-            let value = visitor.visit_map(&mut newer)?;
-            newer.entries.end()?;
-            match newer.unknown_with_data {
-                Some(field) if newer.known < fields.len() => Err(Error::unknown(name, field)),
-                _ => Ok(value),
-            }
-        })
-    }
-
     /// Visits a sequence. A binary counts as a sequence of bytes, so that a `Vec<u8>` can replace `Bytes`.
     fn visit_sequence<V: Visitor<'de>>(
         &mut self,
@@ -151,29 +158,58 @@ macro_rules! scalars {
     )*};
 }
 
+/// For the types that have a token of their own.
+macro_rules! tokens {
+    ($($method:ident),*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            let token = self.reader.token()?;
+            self.visit(token, visitor)
+        }
+    )*};
+}
+
+macro_rules! floats {
+    ($($method:ident: $exact:ident),*) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            match self.reader.token()? {
+                Token::Scalar(scalar) => {
+                    self.may_have_lost_data |= !matches!(scalar, Scalar::$exact(_));
+                    scalar.visit(visitor)
+                }
+                token => Err(token.refused(&visitor)),
+            }
+        }
+    )*};
+}
+
 type Names = &'static [&'static str];
 
 impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     type Error = Error;
 
-    serde::forward_to_deserialize_any!(char str string bytes byte_buf unit map identifier);
+    tokens! {
+        deserialize_char, deserialize_str, deserialize_string, deserialize_identifier,
+        deserialize_bytes, deserialize_byte_buf, deserialize_unit, deserialize_map
+    }
+
+    floats!(deserialize_f32: F32, deserialize_f64: F64);
 
     scalars! {
-        deserialize_bool, deserialize_f32, deserialize_f64,
+        deserialize_bool,
         deserialize_u8, deserialize_u16, deserialize_u32, deserialize_u64,
         deserialize_i8, deserialize_i16, deserialize_i32, deserialize_i64
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.may_have_lost_data = true;
         let token = self.reader.token()?;
         self.visit(token, visitor)
     }
 
     fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        let field = (self.owner, self.last_text);
         let may_skip = match self.mode {
-            Mode::Tolerant | Mode::Newer => true,
-            Mode::Dropping(names) => names.iter().any(|name| name.split_once('.') == Some(field)),
+            Mode::Tolerant => true,
+            Mode::Dropping(names) => names_field(names, self.owner, self.last_text),
             Mode::Strict | Mode::Request => false,
         };
         if !may_skip {
@@ -188,11 +224,11 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     }
 
     fn deserialize_i128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_i128(self.reader.wide()?)
+        visitor.visit_i128(self.reader.i128()?)
     }
 
     fn deserialize_u128<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
-        visitor.visit_u128(self.reader.wide()? as u128)
+        visitor.visit_u128(self.reader.u128()?)
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
@@ -253,13 +289,10 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_struct<V: Visitor<'de>>(
         self,
         name: &'static str,
-        fields: Names,
+        _: Names,
         visitor: V,
     ) -> Result<V::Value, Error> {
         match self.reader.token()? {
-            Token::Map(length) if matches!(self.mode, Mode::Newer) => self
-                .visit_newer_struct(length, name, fields, visitor)
-                .map_err(|error| error.within(name, "")),
             Token::Map(length) => {
                 self.visit_map(length, name, visitor).map_err(|error| error.within(name, ""))
             }
@@ -271,14 +304,20 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
     fn deserialize_enum<V: Visitor<'de>>(
         self,
         name: &'static str,
-        _: Names,
+        variants: Names,
         visitor: V,
     ) -> Result<V::Value, Error> {
+        if let Some(enums) = &mut self.enums
+            && !enums.iter().any(|known| std::ptr::eq(known.variants, variants))
+        {
+            enums.push(Enum { name, variants });
+        }
+
         let has_content = matches!(self.reader.rest, [0x80..=0x8f | 0xde | 0xdf, ..]);
         if has_content && !matches!(self.reader.token()?, Token::Map(1)) {
             return Err(Error::new("a variant must be a map with one entry").within(name, ""));
         }
-        self.nested(|decoder| visitor.visit_enum(Variant { decoder, name, has_content }))
+        self.nested(|decoder| visitor.visit_enum(Variant { decoder, name, variants, has_content }))
             .map_err(|error| error.within(name, ""))
     }
 }
@@ -352,45 +391,11 @@ impl<'de> de::MapAccess<'de> for Elements<'_, 'de> {
     }
 }
 
-/// The entries of a struct, which are compared with the `fields` of its type.
-struct NewerFields<'a, 'de> {
-    entries: Elements<'a, 'de>,
-    fields: Names,
-    /// How many of them have been found.
-    known: usize,
-    unknown_with_data: Option<&'de str>,
-}
-
-impl<'de> de::MapAccess<'de> for NewerFields<'_, 'de> {
-    type Error = Error;
-
-    fn next_key_seed<S: DeserializeSeed<'de>>(
-        &mut self,
-        seed: S,
-    ) -> Result<Option<S::Value>, Error> {
-        self.entries.next_key_seed(seed)
-    }
-
-    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Error> {
-        let decoder = &self.entries.decoder;
-        // Zero, `None`, `false`, and an empty map, list, text or binary.
-        let is_empty = matches!(
-            decoder.reader.rest,
-            [0x00 | NIL | 0xc2 | 0x80 | 0x90 | 0xa0, ..] | [0xc4, 0, ..]
-        );
-        if self.fields.contains(&decoder.last_text) {
-            self.known += 1;
-        } else if !is_empty {
-            self.unknown_with_data = Some(decoder.last_text);
-        }
-        self.entries.next_value_seed(seed)
-    }
-}
-
 /// A variant of the enum `name`: only its name, or the entry of a map.
 struct Variant<'a, 'de> {
     decoder: &'a mut Decoder<'de>,
     name: &'static str,
+    variants: Names,
     has_content: bool,
 }
 
@@ -420,6 +425,7 @@ impl<'de> de::VariantAccess<'de> for Variant<'_, 'de> {
     type Error = Error;
 
     fn unit_variant(self) -> Result<(), Error> {
+        self.decoder.may_have_lost_data |= !self.variants.contains(&self.decoder.last_text);
         if self.has_content { <()>::deserialize(self.decoder) } else { Ok(()) }
     }
 

@@ -5,8 +5,9 @@
 
 use super::decoder::{Decoder, Mode};
 use super::error::Error;
+use super::layout::Layout;
 use super::writer::{Container, Open, Writer, hash_of_name};
-use super::{EXTENSION, Summary, prefetch};
+use super::{EXTENSION, LARGE_WIDE, NEGATIVE_WIDE, Summary, prefetch};
 use bytes::Bytes;
 use serde::ser::{self, Serialize};
 use std::any::type_name;
@@ -16,6 +17,7 @@ pub(super) struct Encoder<'a> {
     /// The sum of the hashes of all types that serde has shown.
     types: u64,
     levels_left: u32,
+    layout: &'a mut Layout,
 }
 
 /// The types of serde's data model that share their tokens with another type.
@@ -38,8 +40,8 @@ enum Type {
 }
 
 impl<'a> Encoder<'a> {
-    pub(super) fn new(writer: Writer<'a>, levels: u32) -> Self {
-        Self { writer, types: 0, levels_left: levels }
+    pub(super) fn new(writer: Writer<'a>, levels: u32, layout: &'a mut Layout) -> Self {
+        Self { writer, types: 0, levels_left: levels, layout }
     }
 
     pub(super) fn summary(&self) -> Summary {
@@ -89,6 +91,7 @@ impl<'a> Encoder<'a> {
         self.descend()?;
         if !name.is_empty() {
             self.note_name(name);
+            self.layout.begin(self.writer.bytes, name);
         }
         let open = self.writer.open(container, length);
         Ok(Compound { encoder: self, open, name })
@@ -114,7 +117,8 @@ impl<'a> Encoder<'a> {
     #[cold]
     fn extension<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), Error> {
         let mut tuple = Vec::new();
-        Encoder::new(Writer::new(Some(&mut tuple)), self.levels_left).wrapped(value)?;
+        let writer = Writer::new(Some(&mut tuple));
+        Encoder::new(writer, self.levels_left, &mut Layout::default()).wrapped(value)?;
         let decoded = Decoder::new(&tuple, Mode::Strict, 2).decode::<(i8, Bytes)>();
         let (tag, bytes) = decoded.map_err(Error::new)?;
         self.writer.extension(tag, &bytes)
@@ -152,12 +156,14 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
 
     fn serialize_u128(self, value: u128) -> Result<(), Error> {
         self.note(Type::U128);
-        self.writer.binary(&value.to_be_bytes())
+        self.writer.wide(value, &[LARGE_WIDE, 0, 0, 0, 16]);
+        Ok(())
     }
 
     fn serialize_i128(self, value: i128) -> Result<(), Error> {
         self.note(Type::I128);
-        self.writer.binary(&value.to_be_bytes())
+        self.writer.wide(value as u128, &[NEGATIVE_WIDE, 0, 16]);
+        Ok(())
     }
 
     #[inline]
@@ -273,6 +279,10 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
 
     #[inline]
     fn serialize_map(self, length: Option<usize>) -> Result<Compound<'e, 'a>, Error> {
+        // A struct with `flatten` is a map without a length.
+        if length.is_none() {
+            self.layout.begin(self.writer.bytes, "");
+        }
         self.begin(Container::Map, length.unwrap_or(0), "")
     }
 
@@ -390,8 +400,19 @@ impl Compound<'_, '_> {
 
     #[inline]
     fn finish(&mut self) -> Result<(), Error> {
-        self.encoder.levels_left += 1;
-        self.encoder.writer.close(&self.open)
+        let Encoder { writer, levels_left, layout, .. } = self.encoder;
+        *levels_left += 1;
+        let bytes = writer.bytes;
+        writer.close(&self.open)?;
+        if writer.bytes != bytes {
+            layout.move_after(self.open.at, writer.bytes.cast_signed() - bytes.cast_signed());
+        }
+        Ok(())
+    }
+
+    #[inline]
+    fn skip(&mut self, field: &'static str) {
+        self.encoder.layout.skip(self.open.at, self.name, field);
     }
 }
 
@@ -453,6 +474,12 @@ impl ser::SerializeStruct for Compound<'_, '_> {
     }
 
     #[inline]
+    fn skip_field(&mut self, key: &'static str) -> Result<(), Error> {
+        self.skip(key);
+        Ok(())
+    }
+
+    #[inline]
     fn end(mut self) -> Result<(), Error> {
         self.finish()
     }
@@ -494,6 +521,11 @@ impl ser::SerializeStructVariant for Variant<'_, '_> {
         value: &T,
     ) -> Result<(), Error> {
         self.fields.field(key, value)
+    }
+
+    fn skip_field(&mut self, key: &'static str) -> Result<(), Error> {
+        self.fields.skip(key);
+        Ok(())
     }
 
     fn end(self) -> Result<(), Error> {

@@ -22,13 +22,22 @@ struct Details {
 #[derive(Debug)]
 enum Cause {
     TooDeep,
-    UnknownField(UnknownField),
+    UnknownField(Field),
+    Changed,
     Other(String),
 }
 
-/// A stored field that its type does not have.
+/// Stored data that a decoded value lacks.
 #[derive(Clone, Debug)]
-pub(crate) struct UnknownField {
+pub(crate) enum Loss {
+    /// The type does not have this field.
+    Dropped(Field),
+    /// This field has another value.
+    Changed(Field),
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Field {
     /// The name of the struct or enum.
     pub(crate) owner: &'static str,
     pub(crate) name: String,
@@ -47,12 +56,21 @@ impl Error {
 
     #[cold]
     pub(super) fn unknown(owner: &'static str, field: &str) -> Self {
-        Self::from_cause(Cause::UnknownField(UnknownField { owner, name: printable(field) }))
+        Self::from_cause(Cause::UnknownField(Field { owner, name: printable(field) }))
     }
 
-    pub(super) fn unknown_field(&self) -> Option<UnknownField> {
+    #[cold]
+    pub(super) fn changed() -> Self {
+        Self::from_cause(Cause::Changed)
+    }
+
+    pub(super) fn loss(&self) -> Option<Loss> {
         match &self.0.cause {
-            Cause::UnknownField(field) => Some(field.clone()),
+            Cause::UnknownField(field) => Some(Loss::Dropped(field.clone())),
+            Cause::Changed => {
+                let (owner, name) = self.0.place.clone()?;
+                Some(Loss::Changed(Field { owner, name }))
+            }
             Cause::TooDeep | Cause::Other(_) => None,
         }
     }
@@ -101,6 +119,7 @@ impl fmt::Display for Error {
         match &self.0.cause {
             Cause::UnknownField(field) => return write!(f, "unknown field `{}`", field.name),
             Cause::TooDeep => f.write_str("it is nested too deeply")?,
+            Cause::Changed => f.write_str("a value would change")?,
             Cause::Other(message) => f.write_str(message)?,
         }
         match &self.0.place {

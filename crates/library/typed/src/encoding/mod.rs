@@ -2,25 +2,34 @@
 //! of their order. Types such as addresses have the form that they have in JSON, because serde expects
 //! that form inside of `flatten` and `tag`. The format is in `docs/contributors/typed-format.md`.
 //!
-//! One encoder writes a value and computes its fingerprint, so both describe the same tokens.
+//! One encoder writes a value and computes its fingerprint, so both describe the same tokens. `stored.rs` decodes the
+//! values of other programs, and `kept.rs` checks the result.
 
 mod decoder;
 mod encoder;
 mod error;
+mod kept;
+mod layout;
+mod pairing;
 mod prefetch;
 mod reader;
+mod stored;
 mod writer;
 
 use crate::error::CallError;
 use crate::failures::EncodingError;
 use decoder::{Decoder, Mode};
 use encoder::Encoder;
-pub(crate) use error::UnknownField;
 use error::short_name;
+pub(crate) use error::{Field, Loss};
+use layout::Layout;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::any::type_name;
 use std::mem::discriminant;
+pub(crate) use stored::{
+    Source, Undecodable, decode_command, decode_own_command, decode_stored, encode_state,
+};
 use writer::Writer;
 
 /// The deepest nesting in a request, and in a state, which may contain requests. Encoding and decoding
@@ -32,6 +41,10 @@ const NIL: u8 = 0xc0;
 /// The prefix of a `Some` whose content begins with nil or with this prefix. MessagePack does not use
 /// this byte.
 const SOME: u8 = 0xc1;
+/// The markers of a negative `i128`, and of a `u128` above all values of `i128`. Both would otherwise have the same bytes. For other
+/// decoders, these are binaries with a needlessly long header.
+const NEGATIVE_WIDE: u8 = 0xc5;
+const LARGE_WIDE: u8 = 0xc6;
 /// The name of the newtype struct that stands for an extension type of MessagePack, by convention.
 const EXTENSION: &str = "_ExtStruct";
 
@@ -63,14 +76,6 @@ pub(crate) fn encode_reply(
 /// The result of [`encode_reply`], without the encoding.
 pub(crate) fn hash_of_reply(reply: &impl Serialize) -> Result<u64, EncodingError> {
     run(reply, Writer::new(None).for_reply(), STORED_LEVELS_MAX).map(|it| it.fingerprint)
-}
-
-/// Appends `value` to `out`, and summarizes it in the same pass. After an error, `out` is unchanged.
-pub fn encode_summarized(
-    value: &impl Serialize,
-    out: &mut Vec<u8>,
-) -> Result<Summary, EncodingError> {
-    run(value, Writer::new(Some(out)), STORED_LEVELS_MAX)
 }
 
 /// Appends `value` to `out`, unless it would be decoded as another value or not at all. The order of
@@ -121,46 +126,9 @@ pub fn decode_strictly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingE
     Decoder::new(bytes, Mode::Strict, STORED_LEVELS_MAX).decode()
 }
 
-/// The treatment of the stored fields that a type does not have.
-#[derive(Clone, Copy)]
-pub(crate) enum UnknownFields {
-    /// They are skipped, unless they seem to be known fields with a new name.
-    SkipNew,
-    /// Only these are skipped. Each has the form `Type.field`.
-    SkipOnly(&'static [&'static str]),
-    Refuse,
-}
-
-/// Why a stored value cannot be decoded.
-pub(crate) struct Undecodable {
-    pub(crate) why: String,
-    pub(crate) unknown_field: Option<UnknownField>,
-}
-
-/// Decodes a value of the log or of a snapshot. Ignores trailing bytes.
-pub(crate) fn decode_stored<T: DeserializeOwned>(
-    bytes: &[u8],
-    unknown_fields: UnknownFields,
-) -> Result<T, Undecodable> {
-    let mode = match unknown_fields {
-        UnknownFields::SkipNew => Mode::Newer,
-        UnknownFields::SkipOnly(names) => Mode::Dropping(names),
-        UnknownFields::Refuse => Mode::Strict,
-    };
-    T::deserialize(&mut Decoder::new(bytes, mode, STORED_LEVELS_MAX)).map_err(|error| Undecodable {
-        why: error.to_string(),
-        unknown_field: error.unknown_field(),
-    })
-}
-
 /// Decodes a command or a query from outside. Refuses trailing bytes.
 pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    let mut decoder = Decoder::new(bytes, Mode::Request, REQUEST_LEVELS_MAX);
-    let request = decoder.decode().map_err(|EncodingError(why)| CallError::Invalid(why))?;
-    match decoder.reader.rest.len() {
-        0 => Ok(request),
-        bytes => Err(CallError::Invalid(format!("the value has trailing bytes ({bytes})"))),
-    }
+    Decoder::new(bytes, Mode::Request, REQUEST_LEVELS_MAX).decode_request()
 }
 
 /// Shortens a message that quotes input, and escapes its control characters.
@@ -178,10 +146,19 @@ pub(crate) fn printable(message: &str) -> String {
 
 fn run<T: Serialize + ?Sized>(
     value: &T,
-    writer: Writer,
+    writer: Writer<'_>,
     levels: u32,
 ) -> Result<Summary, EncodingError> {
-    let mut encoder = Encoder::new(writer, levels);
+    run_with(value, writer, levels, &mut Layout::default())
+}
+
+fn run_with<'a, T: Serialize + ?Sized>(
+    value: &T,
+    writer: Writer<'a>,
+    levels: u32,
+    layout: &'a mut Layout,
+) -> Result<Summary, EncodingError> {
+    let mut encoder = Encoder::new(writer, levels, layout);
     match value.serialize(&mut encoder) {
         Ok(()) => Ok(encoder.summary()),
         Err(error) => {

@@ -1,7 +1,7 @@
 //! Reads the tokens of MessagePack from any bytes. It checks each length, and allocates nothing.
 
 use super::error::Error;
-use super::{NIL, SOME};
+use super::{LARGE_WIDE, NIL, SOME};
 use serde::de::{self, Error as _, Unexpected, Visitor};
 
 pub(super) struct Reader<'de> {
@@ -36,6 +36,18 @@ pub(super) enum Scalar {
     I64(i64),
     F32(f32),
     F64(f64),
+}
+
+/// A value without parts, apart from its type: 5 and 5.0 are equal, and so are a text and its bytes.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub(super) enum Leaf<'de> {
+    Nil,
+    Bool(bool),
+    Integer(i128),
+    /// The bits of an `f64` that is no integer.
+    Float(u64),
+    Bytes(&'de [u8]),
+    Extension(i8, &'de [u8]),
 }
 
 impl<'de> Reader<'de> {
@@ -109,24 +121,56 @@ impl<'de> Reader<'de> {
         Ok(*array)
     }
 
-    /// Reads a number of 128 bits, which is a binary of 16 bytes or any integer.
-    pub(super) fn wide(&mut self) -> Result<i128, Error> {
-        let token = self.token()?;
-        let refused = || token.refused(&"a number of 128 bits");
-        match token {
-            Token::Binary(bytes) => {
-                bytes.try_into().map(i128::from_be_bytes).map_err(|_| refused())
-            }
-            Token::Scalar(Scalar::U8(value)) => Ok(value.into()),
-            Token::Scalar(Scalar::U16(value)) => Ok(value.into()),
-            Token::Scalar(Scalar::U32(value)) => Ok(value.into()),
-            Token::Scalar(Scalar::U64(value)) => Ok(value.into()),
-            Token::Scalar(Scalar::I8(value)) => Ok(value.into()),
-            Token::Scalar(Scalar::I16(value)) => Ok(value.into()),
-            Token::Scalar(Scalar::I32(value)) => Ok(value.into()),
-            Token::Scalar(Scalar::I64(value)) => Ok(value.into()),
-            _ => Err(refused()),
+    pub(super) fn i128(&mut self) -> Result<i128, Error> {
+        match self.wide()? {
+            (LARGE_WIDE, ..0) => Err(Error::new("a number is too large for i128")),
+            (_, number) => Ok(number),
         }
+    }
+
+    pub(super) fn u128(&mut self) -> Result<u128, Error> {
+        match self.wide()? {
+            // Release 0.2.0 has written all numbers of 128 bits with the first marker.
+            (0xc4 | LARGE_WIDE, number) | (_, number @ 0..) => Ok(number as u128),
+            _ => Err(Error::new("a negative number does not fit u128")),
+        }
+    }
+
+    /// Reads a binary of 16 bytes or any integer. Returns its marker and its bits.
+    fn wide(&mut self) -> Result<(u8, i128), Error> {
+        let marker = *self.rest.first().ok_or_else(truncated)?;
+        let token = self.token()?;
+        let number = match token {
+            Token::Binary(bytes) => bytes.try_into().ok().map(i128::from_be_bytes),
+            Token::Scalar(scalar) => scalar.integer(),
+            _ => None,
+        };
+        Ok((marker, number.ok_or_else(|| token.refused(&"a number of 128 bits"))?))
+    }
+
+    /// Skips `count` values with their parts.
+    pub(super) fn skip(&mut self, mut count: u64) -> Result<(), Error> {
+        while count > 0 {
+            let parts = match self.token()? {
+                Token::Some => 1,
+                Token::Array(length) => length.into(),
+                Token::Map(length) => 2 * u64::from(length),
+                _ => 0,
+            };
+            count = (count - 1).saturating_add(parts);
+        }
+        Ok(())
+    }
+
+    /// Takes the bytes of the next value.
+    pub(super) fn value(&mut self) -> Result<&'de [u8], Error> {
+        let start = self.rest;
+        self.skip(1)?;
+        Ok(&start[..start.len() - self.rest.len()])
+    }
+
+    pub(super) fn values(&mut self, count: u32) -> Result<Vec<&'de [u8]>, Error> {
+        (0..count).map(|_| self.value()).collect()
     }
 }
 
@@ -135,7 +179,24 @@ fn truncated() -> Error {
     Error::new("the bytes end in the middle of a value")
 }
 
-impl Token<'_> {
+impl<'de> Token<'de> {
+    /// `None` for a value with parts.
+    pub(super) fn leaf(self) -> Option<Leaf<'de>> {
+        Some(match self {
+            Self::Scalar(Scalar::Nil) => Leaf::Nil,
+            Self::Scalar(Scalar::Bool(value)) => Leaf::Bool(value),
+            Self::Scalar(Scalar::F32(value)) => leaf_of_float(value.into()),
+            Self::Scalar(Scalar::F64(value)) => leaf_of_float(value),
+            Self::Scalar(scalar) => Leaf::Integer(scalar.integer()?),
+            Self::Text(bytes) | Self::Binary(bytes) => match bytes.try_into() {
+                Ok(wide) => Leaf::Integer(i128::from_be_bytes(wide)),
+                Err(_) => Leaf::Bytes(bytes),
+            },
+            Self::Extension(tag, bytes) => Leaf::Extension(tag, bytes),
+            Self::Some | Self::Array(_) | Self::Map(_) => return None,
+        })
+    }
+
     #[cold]
     pub(super) fn refused(self, expected: &dyn de::Expected) -> Error {
         let found = match self {
@@ -153,7 +214,31 @@ impl Token<'_> {
     }
 }
 
+fn leaf_of_float(value: f64) -> Leaf<'static> {
+    if value.is_nan() {
+        Leaf::Float(u64::MAX)
+    } else if (value as i128 as f64).to_bits() == value.to_bits() {
+        Leaf::Integer(value as i128)
+    } else {
+        Leaf::Float(value.to_bits())
+    }
+}
+
 impl Scalar {
+    fn integer(self) -> Option<i128> {
+        Some(match self {
+            Self::U8(value) => value.into(),
+            Self::U16(value) => value.into(),
+            Self::U32(value) => value.into(),
+            Self::U64(value) => value.into(),
+            Self::I8(value) => value.into(),
+            Self::I16(value) => value.into(),
+            Self::I32(value) => value.into(),
+            Self::I64(value) => value.into(),
+            Self::Nil | Self::Bool(_) | Self::F32(_) | Self::F64(_) => return None,
+        })
+    }
+
     #[inline]
     pub(super) fn visit<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
         match self {

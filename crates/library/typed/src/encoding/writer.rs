@@ -63,7 +63,7 @@ pub(super) enum Container {
 pub(super) struct Open {
     container: Container,
     /// The position of the header in the encoding, and the length that it has announced.
-    at: usize,
+    pub(super) at: usize,
     length: u32,
     outer_hash: u64,
     /// The number of finished elements or entries, and the sum of their hashes if they have no order.
@@ -160,6 +160,12 @@ impl<'a> Writer<'a> {
         self.put_number(0xc4, checked(bytes.len())?);
         self.content(Kind::Binary, bytes);
         Ok(())
+    }
+
+    /// Writes a number of 128 bits as a binary. `header` is the one for a number whose highest bit is set.
+    pub(super) fn wide(&mut self, bits: u128, header: &[u8]) {
+        self.put(if bits.leading_zeros() == 0 { header } else { &[0xc4, 16] });
+        self.content(Kind::Binary, &bits.to_be_bytes());
     }
 
     pub(super) fn extension(&mut self, tag: i8, bytes: &[u8]) -> Result<(), Error> {

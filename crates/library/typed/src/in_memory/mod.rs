@@ -8,7 +8,7 @@ use crate::app::App;
 use crate::backend::{Backend, Purpose, Store, TestDisk};
 use crate::backend_types::Outcome;
 use crate::context::Context;
-use crate::encoding::{encode_checked, fingerprint, summarize};
+use crate::encoding::{encode_checked, encode_state, fingerprint, summarize};
 use crate::failures::MemberError;
 use crate::panics::catching;
 use crate::replica::{Execute, Output, Replica};
@@ -80,7 +80,11 @@ impl<A: App> Store<A> for InMemory<A> {
     /// A state that cannot be stored is reported with each attempt at a snapshot.
     fn initial_state(app: &A) -> Option<Vec<u8>> {
         let mut state = Vec::new();
-        (catching(|| encode_checked(app, &mut state)) == Ok(Ok(()))).then_some(state)
+        let encoded = catching(|| {
+            encode_checked(app, &mut Vec::new())?;
+            encode_state(app, A::DROPPED_FIELDS, &mut state)
+        });
+        matches!(encoded, Ok(Ok(_))).then_some(state)
     }
 
     fn release_state(&mut self) {

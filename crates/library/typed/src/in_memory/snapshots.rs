@@ -1,7 +1,7 @@
 //! The snapshots of a struct (`docs/contributors/typed-format.md`).
 
 use crate::app::App;
-use crate::encoding::{Summary, decode_strictly, encode_summarized, summarize};
+use crate::encoding::{Summary, decode_strictly, encode_state, summarize};
 use crate::entry::FORMAT;
 use crate::failures::EncodingError;
 use crate::failures::MemberError;
@@ -35,7 +35,7 @@ impl<A: App> Replica<A> {
         out.put_u8(FORMAT);
         out.put_u32_le(A::VERSION);
         out.put_u32_le(self.version);
-        let summary = encode_summarized(self, &mut out)?;
+        let summary = encode_state(self, A::DROPPED_FIELDS, &mut out)?;
         if !self.has_begun {
             out.put_slice(NOT_BEGUN);
         }

@@ -112,7 +112,9 @@ pub(crate) fn check_input(input: &[u8]) {
     assert!(strict.is_none() || strict == tolerant, "{input:x?}");
     assert!(request.is_none() || request.as_ref().map(text) == strict, "{input:x?}");
     // A longer input may exceed our limit of levels, which rmp-serde does not have.
-    if input.len() < 250 && !input.contains(&0xc1) {
+    // That decoder also lacks the prefix of `Some`, and the sign of a number of 128 bits.
+    let has_wide = input.windows(4).any(|it| it == b"Wide");
+    if input.len() < 250 && !input.contains(&0xc1) && !has_wide {
         assert_eq!(tolerant, decoded_by_rmp(input).as_ref().map(text), "{input:x?}");
     }
     let mut encoded = Vec::new();
