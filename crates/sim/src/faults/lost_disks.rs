@@ -29,9 +29,15 @@ pub(super) fn tolerates_one_loss(system: &System<'_>) -> bool {
             |set: &NodeSet| tolerates_loss(set.len(), set.intersection(witnesses).count());
         survives(voters) && (outgoing.is_empty() || survives(outgoing))
     };
+    let survives_with_changes = |membership: Membership| {
+        let mut changed = system.operator.open_changes().flat_map(|it| membership.changed(it));
+        changed.all(survives) && survives(membership)
+    };
+    let mut possible = system.cluster.invariants.memberships_possible(&system.cluster.initial);
+
     // Recovery from one survivor creates another membership, which is not visible yet.
     !system.operator.is_recovering()
-        && system.cluster.invariants.memberships_possible(&system.cluster.initial).all(survives)
+        && possible.all(survives_with_changes)
         && (!system.cluster.has_hosts() || hosted_groups_tolerate_loss(&system.cluster))
 }
 

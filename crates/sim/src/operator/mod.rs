@@ -159,6 +159,14 @@ impl Operator {
         self.requests.len()
     }
 
+    /// The changes of members that have no answer yet. A leader may begin each of them at any time.
+    pub(crate) fn open_changes(&self) -> impl Iterator<Item = &[Change]> {
+        self.requests.values().filter_map(|request| match &request.action {
+            OperatorAction::Change { changes, .. } => Some(changes.as_slice()),
+            _ => None,
+        })
+    }
+
     /// Whether a member has a new address that is not committed yet.
     pub(crate) fn changes_addresses(&self) -> bool {
         !self.address_changes.is_empty()
