@@ -65,6 +65,10 @@ pub(crate) enum AppCommand {
     /// If the states differ and no majority agrees, or a replay is refused: let the state of this member win
     #[command(after_help = CHOOSING_A_STATE)]
     ChooseState(Target),
+    /// Run the pending migrations of this member's program on a copy of its data; exit with 6 if one fails
+    TryUpgrade(Directory),
+    /// Agree on the version of the members' program, if they hold upgrades; the previous program cannot start afterwards
+    CompleteUpgrade(Directory),
     /// Write the state, or that of all groups, to a file, from which a new cluster can start
     Export {
         /// The file, which only your user can read. It replaces an older export of this cluster; any other file is kept as FILE.kept-N
@@ -238,6 +242,8 @@ fn execute(command: &AppCommand) -> Result<String, AdminError> {
         }
         AppCommand::Export { file, without, target } => export_to(file, without, target),
         AppCommand::ChooseState(target) => target.send(Request::ChooseState, ask),
+        AppCommand::TryUpgrade(it) => ask(&it.data_dir, Request::TryUpgrade),
+        AppCommand::CompleteUpgrade(it) => ask(&it.data_dir, Request::CompleteUpgrade),
         AppCommand::Groups(it) => ask(&it.data_dir, Request::Groups),
         AppCommand::DeleteGroup { group, confirm, directory } => {
             ask(&directory.data_dir, Request::DeleteGroup(*group, *confirm))

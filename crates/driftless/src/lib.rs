@@ -173,13 +173,13 @@ pub use driftless_node::raft::{GroupId, NodeId, Position, Role, Zone};
 pub use driftless_node::{
     Comparison, Confirmation, Election, FullDisks, Member, MemberChange, MemberKind, Members,
     NoSurvivor, NodeOptions, Recovered, Report, RequestError, SettingError, StartMode, Status,
-    StopReason, VersionStatus, machine, raft,
+    StopReason, Upgrade, UpgradeWait, VersionStatus, machine, raft,
 };
 #[cfg(feature = "tls")]
 pub use driftless_tls::{LoadError, Tls, TlsOptions};
 pub use driftless_typed::{
     AgreedTime, App, Backend, BackendEvents, BackendQueries, BackendTypes, CallError, Context,
-    Events, InvalidRequestId, Queries, Reader, RequestId, TimerId, Typed,
+    Events, InvalidRequestId, Queries, Reader, RequestId, Tester, TimerId, Typed,
 };
 pub use error::{NodeFailure, StartError};
 pub use handle::{Applied, Handle};

@@ -10,11 +10,12 @@ use crate::sqlite::{Role, Sqlite};
 use crate::test_disk::SimulatedDisk;
 use crate::wal::Frames;
 use crate::writer::{Writer, check};
-use crate::{arrivals, export, schema};
+use crate::{arrivals, export, schema, trial};
 use driftless_machine::Snapshot;
 use driftless_typed::MemberError;
 use driftless_typed::{
-    Backend, Behaviour, Conditions, Database, ExportJob, InDatabase, Outcome, Syncer, VisitRow,
+    Backend, Behaviour, Conditions, Database, ExportJob, InDatabase, Outcome, Syncer, TrialJob,
+    VisitRow,
 };
 use std::io::Read;
 use std::path::Path;
@@ -148,6 +149,14 @@ impl<D: SqlApp> Database for Sqlite<D> {
         let view = self.frozen_view()?;
         Ok(Box::new(move |key| {
             export::write(view, key).map_err(|error| MemberError(error.to_string()))
+        }))
+    }
+
+    fn try_migrations(&self, conditions: Conditions) -> Result<TrialJob, MemberError> {
+        let view = self.frozen_view()?;
+        Ok(Box::new(move || {
+            trial::run(view, Self::PROGRAM, conditions)
+                .map_err(|error| MemberError(error.to_string()))
         }))
     }
 

@@ -18,6 +18,8 @@ const RECEIVED: &str = "received.sqlite";
 const DAMAGE_MARK: &str = "is-damaged";
 /// Begins the names of the copies for exports.
 pub(crate) const EXPORT_PREFIX: &str = "export-";
+/// Begins the names of the folders in which migrations are tried.
+const TRIAL_PREFIX: &str = "trial-";
 
 /// Why a database is set aside. It may have the only copy of some rows.
 #[derive(Clone, Copy)]
@@ -62,9 +64,18 @@ impl Files {
     }
 
     pub(crate) fn temporary(durability: Durability) -> io::Result<Arc<Self>> {
-        let temporary = TempDir::with_prefix("driftless-")?;
+        Ok(Self::in_temporary(TempDir::with_prefix("driftless-")?, durability))
+    }
+
+    /// An empty folder on the same disk, which is removed with the result.
+    pub(crate) fn for_trial(&self) -> io::Result<Arc<Self>> {
+        let folder = TempDir::with_prefix_in(TRIAL_PREFIX, &self.directory)?;
+        Ok(Self::in_temporary(folder, Durability::None))
+    }
+
+    fn in_temporary(temporary: TempDir, durability: Durability) -> Arc<Self> {
         let (directory, failure) = (temporary.path().to_owned(), Mutex::default());
-        Ok(Arc::new(Self { directory, durability, failure, _temporary: Some(temporary) }))
+        Arc::new(Self { directory, durability, failure, _temporary: Some(temporary) })
     }
 
     pub(crate) fn is_real(&self) -> bool {
@@ -187,6 +198,8 @@ impl Files {
             let name = entry?.file_name();
             if name == RECEIVED || name.as_encoded_bytes().starts_with(EXPORT_PREFIX.as_bytes()) {
                 remove(&self.directory.join(name))?;
+            } else if name.as_encoded_bytes().starts_with(TRIAL_PREFIX.as_bytes()) {
+                fs::remove_dir_all(self.directory.join(name))?;
             }
         }
         Ok(())

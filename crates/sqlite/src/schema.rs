@@ -11,7 +11,8 @@ use crate::trouble::Trouble;
 use driftless_typed::MemberError;
 use driftless_typed::{Behaviour, Conditions, next_random};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
-use rusqlite::{Connection, OptionalExtension, Result};
+use rusqlite::fallible_iterator::FallibleIterator;
+use rusqlite::{Batch, Connection, OptionalExtension, Result};
 use std::collections::BTreeSet;
 
 /// `_driftless` has the rows of `driftless-typed`, and `_driftless_schema` the migrations that have run.
@@ -105,9 +106,8 @@ fn run_migration(
     // The migration may drop or create such an index, so it is judged at its end.
     *sql.inputs.lock() = Inputs::default();
     sql.own(|connection| connection.set_db_config(SQLITE_DBCONFIG_ENABLE_FKEY, false))?;
-    let migrated = sql.write(Author::Migration, conditions, |connection| {
-        Ok(connection.execute_batch(text).map_err(|error| sql.note(error))?)
-    });
+    let migrated = sql
+        .write(Author::Migration, conditions, |connection| run_statements(sql, connection, text));
     sql.own(|connection| connection.set_db_config(SQLITE_DBCONFIG_ENABLE_FKEY, true))?;
     migrated?;
     if sql.behaviour() == Behaviour::Release03 {
@@ -125,6 +125,21 @@ fn run_migration(
         Some(why) => Err(why.into()),
         None => Ok(()),
     }
+}
+
+/// Like `execute_batch`, which runs each statement up to its first row. But an error names its statement.
+fn run_statements(sql: &Sql, connection: &Connection, text: &str) -> crate::error::Result<()> {
+    let mut statements = Batch::new(connection, text);
+    while let Some(mut statement) = statements.next().map_err(|error| sql.note(error))? {
+        let result = statement.raw_query().next().map(drop);
+        if let Err(error) = result {
+            let error = sql.note(error);
+            let statement = statement.expanded_sql().unwrap_or_default();
+            let words = Vec::from_iter(statement.split_whitespace()).join(" ");
+            return Err(format!("{error}, in `{words:.300}`").into());
+        }
+    }
+    Ok(())
 }
 
 /// A database in memory with the whole schema. So a member with a wrong migration never reports its version.

@@ -9,7 +9,7 @@ use driftless_sqlite::{Result, SqlQueries, Sqlite};
 use std::process::ExitCode;
 
 const USAGE: &str = "usage:
-  bank serve|serve-dated ID PEER_ADDRESS,... CLIENT_ADDRESS DIRECTORY
+  bank serve|serve-dated|serve-held ID PEER_ADDRESS,... CLIENT_ADDRESS DIRECTORY
   bank open CLIENT_ADDRESS,... NAME BALANCE
   bank transfer CLIENT_ADDRESS,... FROM TO AMOUNT
   bank balance CLIENT_ADDRESS,... NAME";
@@ -23,6 +23,17 @@ async fn serve<D: SqlQueries>(id: &str, peers: &str, clients: &str, directory: &
     Ok(member.run_until_signal().await?)
 }
 
+/// The program of `docs/library/releases.md`.
+async fn serve_held(id: &str, peers: &str, clients: &str, directory: &str) -> Result<()> {
+    let machine = Typed::<Sqlite<dated::DatedBank>>::with_queries();
+    let member = Builder::new(NodeId(id.parse()?), "bank", directory, machine)
+        .members(peers.split(','))
+        .listen_for_clients(clients)
+        .hold_upgrades()
+        .start()?;
+    Ok(member.run_until_signal().await?)
+}
+
 async fn run(arguments: &[&str]) -> Result<()> {
     let connect = Client::<Sqlite<Bank>>::connect;
     let answer = match *arguments {
@@ -31,6 +42,9 @@ async fn run(arguments: &[&str]) -> Result<()> {
         }
         ["serve-dated", id, peers, clients, directory] => {
             return serve::<dated::DatedBank>(id, peers, clients, directory).await;
+        }
+        ["serve-held", id, peers, clients, directory] => {
+            return serve_held(id, peers, clients, directory).await;
         }
         ["open", addresses, name, balance] => {
             let open = Command::Open { name: name.into(), balance: balance.parse()? };

@@ -95,6 +95,8 @@ fn grows_with_state(request: Request<'_>) -> bool {
         Request::InGroup(_, request) => Request::parse(request).is_some_and(grows_with_state),
         Request::Export
         | Request::ExportWithout(_)
+        | Request::TryUpgrade
+        | Request::CompleteUpgrade
         | Request::PlanRebalance
         | Request::Rebalance
         | Request::GrowGroups(_)

@@ -34,6 +34,10 @@ pub enum Request<'a> {
     Readmit(&'a str),
     /// Makes the state of this member that of its group. A host does so for each group that needs it.
     ChooseState,
+    /// Runs the pending migrations on a copy of the state. The reply is negative if one fails.
+    TryUpgrade,
+    /// Agrees on the version of the members' program, although the upgrade is held.
+    CompleteUpgrade,
     /// The state of the state machine, or a backup of all groups.
     Export,
     /// The verdict and the status, which are negative unless all members are healthy.
@@ -80,6 +84,8 @@ impl<'a> Request<'a> {
             ["move-leader", member] => Self::MoveLeader(member),
             ["readmit", member] => Self::Readmit(member),
             ["choose-state"] => Self::ChooseState,
+            ["try-upgrade"] => Self::TryUpgrade,
+            ["complete-upgrade"] => Self::CompleteUpgrade,
             ["export"] => Self::Export,
             ["check"] => Self::Check,
             ["may-stop"] => Self::MayStop,
@@ -115,6 +121,8 @@ impl fmt::Display for Request<'_> {
             Self::MoveLeader(member) => write!(f, "move-leader {member}"),
             Self::Readmit(member) => write!(f, "readmit {member}"),
             Self::ChooseState => f.write_str("choose-state"),
+            Self::TryUpgrade => f.write_str("try-upgrade"),
+            Self::CompleteUpgrade => f.write_str("complete-upgrade"),
             Self::Export => f.write_str("export"),
             Self::Check => f.write_str("check"),
             Self::MayStop => f.write_str("may-stop"),

@@ -14,12 +14,15 @@ use crate::operations::inquiries::Respondent;
 use crate::operations::snapshots::SnapshotError;
 use crate::storage::export_file::Export;
 use driftless_node::machine::StateMachine;
+use driftless_node::machine::internal::Trial;
 use driftless_node::raft::{Change, ChangeRefusal, NodeId, TransferRefusal};
 use driftless_node::{Member, MemberKind, Members, Readmission, RequestError};
 use driftless_url::share_address;
+use std::fmt::Write as _;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep, timeout};
 
 /// The node enforces the deadline of a request, unless `apply` blocks the consensus thread.
@@ -79,6 +82,8 @@ impl<M: StateMachine> MemberService<M> {
                  `corrupt-INDEX`, and loads this one.\n"
                     .to_owned()
             }
+            Request::TryUpgrade => self.try_upgrade().await?,
+            Request::CompleteUpgrade => self.complete_upgrade().await?,
             Request::Export => return self.export().await.map(Reply::Export),
             _ => {
                 return Err(Refused(
@@ -86,6 +91,46 @@ impl<M: StateMachine> MemberService<M> {
                 ));
             }
         }))
+    }
+
+    async fn try_upgrade(&self) -> Result<String, AdminError> {
+        in_time(self.handle.read_barrier(self.handle.deadline())).await??;
+        let reader = self.handle.reader().clone();
+        let trial = spawn_blocking(move || (M::abilities().try_migrations)(&reader)).await;
+        let trial = trial.map_err(io::Error::other).flatten();
+        let Trial { succeeded, failure } =
+            trial.map_err(|error| Refused(format!("the migrations were not tried: {error}")))?;
+
+        let mut text = String::new();
+        for (version, took) in succeeded {
+            let _ = writeln!(text, "The migration to version {version} has taken {took:.1?}.");
+        }
+        match failure {
+            Some(why) => Err(Negative(format!("{text}On a copy of the data, {why}\n"))),
+            None if text.is_empty() => {
+                Ok("The program of this member has no pending migration.\n".into())
+            }
+            None => Ok(text + "The data of this member is unchanged.\n"),
+        }
+    }
+
+    /// A migration may take any time, so this waits for as long as the member applies it.
+    async fn complete_upgrade(&self) -> Result<String, AdminError> {
+        let mut result = in_time(self.handle.complete_upgrade()).await?;
+        while result == Err(RequestError::TimedOut) && self.is_migrating() {
+            result = in_time(self.handle.complete_upgrade()).await?;
+        }
+        result?;
+        log::info!("an operator has completed the upgrade");
+        Ok(format!(
+            "The members have agreed on version {}.\n",
+            self.handle.upgrade().agreed.machine
+        ))
+    }
+
+    fn is_migrating(&self) -> bool {
+        let status = self.handle.status();
+        status.applied_index < status.commit_index && self.handle.upgrade().waits_for().is_none()
     }
 
     async fn judge(&self) -> Verdict {

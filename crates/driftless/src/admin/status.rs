@@ -4,7 +4,7 @@ use crate::handle::Handle;
 use crate::operations::prometheus::verdict;
 use driftless_node::health::StateProblem;
 use driftless_node::machine::StateMachine;
-use driftless_node::{MemberKind, Readmission, Status};
+use driftless_node::{MemberKind, Readmission, Status, Upgrade};
 use std::time::Duration;
 
 /// A consensus thread that is this late counts as blocked.
@@ -25,6 +25,7 @@ pub(super) fn text<M: StateMachine>(handle: &Handle<M>, is_replacement: bool) ->
         format!("comparison  {}", verdict(&handle.watch_comparison().borrow(), node_id)),
         format!("outcomes    {}", handle.watch_comparison().borrow().confirmation),
     ];
+    lines.extend(version_lines(&handle.upgrade()));
     let late = handle.shared.inbox.overdue_by(handle.shared.clock.now());
     if late >= BLOCKED_AFTER {
         lines.push(format!(
@@ -53,6 +54,20 @@ pub(super) fn text<M: StateMachine>(handle: &Handle<M>, is_replacement: bool) ->
         lines.push("problem     this member waits until the cluster adds it".to_owned());
     }
     lines.join("\n") + "\n"
+}
+
+/// The version of the protocol is shown only while it differs.
+fn version_lines(upgrade: &Upgrade) -> Vec<String> {
+    let agreed = upgrade.agreed;
+    let members = upgrade.members.iter().map(|(id, versions)| match versions {
+        None => format!(", member {id} is not connected"),
+        Some(it) if it.protocol == agreed.protocol => format!(", member {id} has {}", it.machine),
+        Some(it) => format!(", member {id} has {} with protocol {}", it.machine, it.protocol),
+    });
+    let mut lines =
+        vec![format!("version     {} is agreed{}", agreed.machine, members.collect::<String>())];
+    lines.extend(upgrade.waits_for().map(|wait| format!("upgrade     {wait}")));
+    lines
 }
 
 /// A table of the members, or no lines if this member knows none.

@@ -87,6 +87,11 @@ impl Builder<Groups> {
         if self.options.witness {
             return Err("a host cannot be a witness: use `Handle::add_witness` for a group");
         }
+        if self.options.holds_upgrades {
+            return Err(
+                "a host cannot hold upgrades: keep one host on the previous program instead",
+            );
+        }
         if !self.options.raft.pre_vote || !self.options.raft.check_quorum {
             return Err("a host needs `pre_vote` and `check_quorum`");
         }

@@ -121,6 +121,15 @@ impl<M> Builder<M> {
         self.set(|options| options.allows_joins = true)
     }
 
+    /// Lets the members keep their version after all of them run a newer program, so that the previous program can return.
+    /// `driftless app complete-upgrade` or [`Handle::complete_upgrade`](crate::Handle::complete_upgrade) ends that.
+    ///
+    /// The leader's option decides, so set it on every member. A new cluster is not held.
+    #[must_use]
+    pub fn hold_upgrades(self) -> Self {
+        self.set(|options| options.holds_upgrades = true)
+    }
+
     /// This member is a witness, which votes but stores no data. Start it with
     /// [`join`](Self::join), and add it with [`Handle::add_witness`](crate::Handle::add_witness).
     #[must_use]

@@ -93,9 +93,11 @@ impl Front {
             (Action::MembersChanged, Some(node)) => {
                 publish_change(&self.publishers.lineage, node.lineage());
                 publish_change(&self.publishers.members, node.members());
+                publish_change(&self.publishers.upgrade, node.upgrade());
             }
             (Action::ReachedChanged, Some(node)) => {
                 _ = self.publishers.reached.send_replace(node.reached().clone());
+                publish_change(&self.publishers.upgrade, node.upgrade());
             }
             (Action::MembersChanged | Action::ReachedChanged, None) => {}
             _ => unreachable!("the thread executes all other actions"),

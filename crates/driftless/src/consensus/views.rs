@@ -5,7 +5,7 @@ use crate::consensus::wait_history::WaitHistory;
 use driftless_node::Node;
 use driftless_node::raft::{NodeId, Role, Term, Time};
 use driftless_node::{
-    Comparison, Election, FullDisks, Lineage, Members, Readmission, Status, VersionStatus,
+    Comparison, Election, FullDisks, Lineage, Members, Readmission, Status, Upgrade, VersionStatus,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,6 +20,7 @@ pub(crate) struct StatusPublishers {
     pub(crate) lineage: watch::Sender<Lineage>,
     pub(crate) reached: watch::Sender<BTreeMap<NodeId, Time>>,
     pub(crate) versions: Published<VersionStatus>,
+    pub(crate) upgrade: watch::Sender<Upgrade>,
     pub(crate) full_disks: Published<FullDisks>,
     pub(crate) comparison: Published<Comparison>,
     pub(crate) readmissions: Published<BTreeMap<NodeId, Readmission>>,
@@ -39,6 +40,7 @@ pub(crate) struct StatusReceivers {
     pub(crate) lineage: watch::Receiver<Lineage>,
     pub(crate) reached: watch::Receiver<BTreeMap<NodeId, Time>>,
     pub(crate) versions: watch::Receiver<VersionStatus>,
+    pub(crate) upgrade: watch::Receiver<Upgrade>,
     pub(crate) full_disks: watch::Receiver<FullDisks>,
     pub(crate) comparison: watch::Receiver<Comparison>,
     pub(crate) readmissions: watch::Receiver<BTreeMap<NodeId, Readmission>>,
@@ -136,6 +138,7 @@ pub(crate) fn views(node: &Node) -> (StatusPublishers, StatusReceivers) {
     let (lineage, lineage_view) = watch::channel(node.lineage());
     let (reached, reached_view) = watch::channel(node.reached().clone());
     let (versions, versions_view) = Published::new(node.version_status());
+    let (upgrade, upgrade_view) = watch::channel(node.upgrade());
     let (full_disks, full_disks_view) = Published::new(FullDisks::default());
     let (comparison, comparison_view) = Published::new(Comparison::default());
     let (readmissions, readmissions_view) = Published::new(node.readmissions());
@@ -149,6 +152,7 @@ pub(crate) fn views(node: &Node) -> (StatusPublishers, StatusReceivers) {
         lineage: lineage_view,
         reached: reached_view,
         versions: versions_view,
+        upgrade: upgrade_view,
         full_disks: full_disks_view,
         comparison: comparison_view,
         readmissions: readmissions_view,
@@ -164,6 +168,7 @@ pub(crate) fn views(node: &Node) -> (StatusPublishers, StatusReceivers) {
             lineage,
             reached,
             versions,
+            upgrade,
             full_disks,
             comparison,
             readmissions,

@@ -104,6 +104,9 @@ impl Host {
             Request::InGroup(group, line) => {
                 return self.reply_in_group(GroupId(group), Request::parse(line)).await;
             }
+            Request::TryUpgrade | Request::CompleteUpgrade => {
+                return Err(Refused("hosts have no migrations, and hold no upgrades".into()));
+            }
             Request::MoveLeader(_) => {
                 return Err(Refused(
                     "a host has many groups: add --group, or use `driftless app hand-over`".into(),

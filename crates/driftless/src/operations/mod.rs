@@ -10,3 +10,4 @@ pub(crate) mod prometheus;
 pub(crate) mod readiness;
 pub(crate) mod snapshots;
 pub(crate) mod stop;
+mod upgrade;

@@ -7,7 +7,7 @@ use crate::metrics::Product;
 use crate::metrics::text::MetricsText;
 use driftless_node::machine::StateMachine;
 use driftless_node::raft::NodeId;
-use driftless_node::{Comparison, Confirmation, MemberKind};
+use driftless_node::{Comparison, Confirmation, MemberKind, Upgrade, UpgradeWait};
 
 impl<M: StateMachine> Handle<M> {
     /// The [`status`](Self::status), the [`metrics`](Self::metrics) and the
@@ -21,6 +21,7 @@ impl<M: StateMachine> Handle<M> {
         text.status(&status, followers.is_some(), kind == Some(MemberKind::Learner));
         write_followers(&mut text, &followers.unwrap_or_default());
         write_comparison(&mut text, &self.watch_comparison().borrow(), status.node_id);
+        write_upgrade(&mut text, &self.upgrade());
         metrics.write(&mut text, Product::Library);
         for (name, help, value) in (M::abilities().metrics)(self.reader()) {
             text.head(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help);
@@ -70,5 +71,34 @@ fn write_comparison(text: &mut MetricsText, comparison: &Comparison, member: Nod
     text.head(name, "gauge", "1 for the result of comparing this member's state with the others.");
     for verdict in ["unconfirmed", "confirmed", "diverged", "undecided"] {
         text.sample(name, &format!("verdict=\"{verdict}\""), u8::from(verdict == current));
+    }
+}
+
+fn write_upgrade(text: &mut MetricsText, upgrade: &Upgrade) {
+    let name = "driftless_app_version_agreed";
+    text.head(name, "gauge", "The version of the application that the members have agreed on.");
+    text.sample(name, "", upgrade.agreed.machine);
+
+    let name = "driftless_app_version";
+    text.head(name, "gauge", "The version of the program of each connected member.");
+    for (id, versions) in &upgrade.members {
+        if let Some(versions) = versions {
+            text.sample(name, &format!("member=\"{}\"", id.0), versions.machine);
+        }
+    }
+
+    let current = upgrade.waits_for().map(|wait| match wait {
+        UpgradeWait::Members(_) => "members",
+        UpgradeWait::Operator => "operator",
+        _ => "leader",
+    });
+    let name = "driftless_upgrade_waiting";
+    text.head(
+        name,
+        "gauge",
+        "1 for the reason why the members have not agreed on a newer program.",
+    );
+    for reason in ["members", "operator", "leader"] {
+        text.sample(name, &format!("reason=\"{reason}\""), u8::from(Some(reason) == current));
     }
 }

@@ -85,6 +85,14 @@ impl<C> Agenda<C> {
         self.timers.len() as u64
     }
 
+    /// The pending timers in their order, each with the rest of its delay.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = (Duration, &C)> {
+        self.timers.iter().map(|(TimerId(due_us, _), command)| {
+            let rest = Duration::from_micros(due_us.saturating_sub(self.elapsed_us));
+            (rest.saturating_sub(Tick::RESOLUTION), command)
+        })
+    }
+
     pub(crate) fn random(&mut self) -> u64 {
         next_random(&mut self.random)
     }

@@ -7,7 +7,7 @@ use crate::backend_types::BackendTypes;
 use crate::failures::MemberError;
 use crate::replica::{Execute, Output, Replica};
 use crate::state::State;
-use driftless_machine::internal::ExportedState;
+use driftless_machine::internal::{ExportedState, Trial};
 use driftless_machine::{Batch, Durable, Failure, Snapshot, SyncJob};
 use std::io::Read;
 use std::path::Path;
@@ -63,6 +63,11 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     /// See [`Abilities::export`](driftless_machine::internal::Abilities::export).
     fn export(_: &State<A>) -> Result<Option<ExportedState>, MemberError> {
         Ok(None)
+    }
+
+    /// See [`Abilities::try_migrations`](driftless_machine::internal::Abilities::try_migrations).
+    fn try_migrations(_: &State<A>) -> Result<Trial, MemberError> {
+        Ok(Trial::default())
     }
 
     /// Loads what is on the disk into `state`.

@@ -20,6 +20,7 @@
 //! | `stored.rs` | the rules for the data of other versions of the program |
 //! | `feed.rs` | the recent events, for subscribers (ADR 12) |
 //! | `confirmation.rs` | keeps events and the results of reads back until a majority has confirmed them (ADR 20) |
+//! | `tester.rs` | runs an application in its tests, without a cluster |
 //! | `encoding/` | the rules for what is stored and what is equal |
 //! | `remote/` | the client with its retries, and the port, which `driftless` and `driftless-sim` drive |
 //! | `remote/hosts/` | the streams between a client and a host of many groups, and their routing |
@@ -52,6 +53,7 @@ mod rows;
 mod sessions;
 mod state;
 mod stored;
+mod tester;
 
 pub use agenda::{AgreedTime, TimerId};
 pub use app::{App, Events, Queries};
@@ -63,6 +65,7 @@ pub use failures::{CommandError, EncodingError, MemberError};
 pub use machine::Typed;
 pub use reader::Reader;
 pub use remote::request_id::{InvalidRequestId, RequestId};
+pub use tester::Tester;
 
 // For `driftless` and the simulator.
 pub use admission::{AGREEMENT_WAIT, Admitted, admit, admit_own};
@@ -98,4 +101,6 @@ pub use agenda::next_random;
 pub use backend::{TestDisk, TestDiskOf};
 pub use backend_types::{Outcome, Rules};
 pub use in_database::InDatabase;
-pub use in_database::database::{Behaviour, Conditions, Database, ExportJob, Syncer, VisitRow};
+pub use in_database::database::{
+    Behaviour, Conditions, Database, ExportJob, Syncer, TrialJob, VisitRow,
+};

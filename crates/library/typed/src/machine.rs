@@ -124,7 +124,10 @@ impl<A: Backend> Typed<A> {
         self.store.apply(replica, batch, &mut output)?;
 
         // The events of a transaction become visible only after its commit.
-        let Output { replies, digests, held, .. } = output;
+        let Output { replies, digests, held, failed_timers, .. } = output;
+        if failed_timers > 0 {
+            self.reader.state.facts.lock().failed_timers += failed_timers;
+        }
         if let Some(held) = held {
             feed.accept(held);
         }
@@ -322,6 +325,9 @@ impl<A: Backend> StateMachine for Typed<A> {
             checkpoint_files: |_| None,
             check_database: |file| A::Store::check_database(file).map_err(io::Error::other),
             export: |reader| A::Store::export(&reader.state).map_err(io::Error::other),
+            try_migrations: |reader| {
+                A::Store::try_migrations(&reader.state).map_err(io::Error::other)
+            },
             metrics: Reader::metrics,
             warning: Reader::warning,
         }

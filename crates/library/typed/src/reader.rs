@@ -180,6 +180,7 @@ impl<A: Backend> Reader<A> {
             ("driftless_sessions", "Open sessions of clients in the cluster.", it.sessions as f64),
             ("driftless_subscribers", "Subscriptions at this member.", subscribers as f64),
             ("driftless_timers", "Timers that have not fired yet.", it.timers as f64),
+            ("driftless_timer_failures_total", "Timers whose command has failed.", it.failed_timers as f64),
             ("driftless_state_bytes", "The encoded size of the state at the last snapshot or comparison.", it.bytes as f64),
             ("driftless_apply_seconds_total", "Time spent applying commands and timers.", it.apply_time.as_secs_f64()),
         ]

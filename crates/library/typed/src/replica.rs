@@ -85,6 +85,8 @@ pub struct Output<'a, A> {
     pub(crate) replies: Vec<Bytes>,
     /// The digests of the commands and the timers.
     pub(crate) digests: Vec<OutcomeDigest>,
+    /// The number of timers whose commands have failed.
+    pub(crate) failed_timers: u64,
     /// The command or the tick that is being applied, numbered as in a [`Failure`].
     command: Option<usize>,
     /// The batch ends early when its replies have used these up.
@@ -104,6 +106,7 @@ impl<A> Output<'_, A> {
         Self {
             replies: Vec::with_capacity(commands),
             digests: Vec::with_capacity(commands),
+            failed_timers: 0,
             command: None,
             reply_bytes_left: usize::MAX,
             hash: is_checked.then_some(0),
@@ -118,6 +121,7 @@ impl<A> Output<'_, A> {
     pub(crate) fn begin_transaction(&mut self) {
         self.replies.clear();
         self.digests.clear();
+        self.failed_timers = 0;
         self.reply_bytes_left = usize::MAX;
         self.hash = self.hash.map(|_| 0);
         (self.feed, self.held) = (None, Some(Held::default()));
@@ -208,6 +212,7 @@ impl<A: BackendTypes> Replica<A> {
         self.sessions.expire(micros(self.agenda.elapsed()));
         while let Some((timer, due)) = self.agenda.take_due() {
             let (outcome, effects) = self.step::<E>(due, (Some(timer), None), output)?;
+            output.failed_timers += u64::from(effects.has_failed);
             output.add_digest(
                 effects,
                 outcome.ok().and_then(|it| hash_of_reply(&it).ok()).unwrap_or(0),

@@ -34,6 +34,7 @@ pub(crate) struct Facts {
     pub(crate) addresses: BTreeMap<u64, ClientAddress>,
     pub(crate) sessions: u64,
     pub(crate) timers: u64,
+    pub(crate) failed_timers: u64,
     /// The size of the state at its last snapshot, checkpoint, comparison or start.
     pub(crate) bytes: usize,
     pub(crate) apply_time: Duration,

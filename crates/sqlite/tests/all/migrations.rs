@@ -1,10 +1,13 @@
 //! Upgrades of the schema.
 
 use crate::support::{
-    EDITED, FAILING, FIRST, MISSPELT, Member, REBUILT, WITH_TIME, WITH_TIMESTAMP, builder, failure,
-    fill, read, refusal, run, start,
+    EDITED, FAILING, FIRST, MISSPELT, Member, Notes, REBUILT, WITH_TIME, WITH_TIMESTAMP, builder,
+    failure, fill, read, refusal, rows, run, start, steps,
 };
-use driftless_harness::{Cluster, eventually_async};
+use driftless::Tester;
+use driftless::internal::{AdminError, Request, ask};
+use driftless_harness::{Cluster, eventually_async, skip_without_unix};
+use driftless_sqlite::Sqlite;
 
 #[tokio::test]
 async fn a_migration_runs_once_when_all_members_have_it() {
@@ -91,4 +94,49 @@ async fn a_member_that_uses_a_column_before_its_migration_stops() {
     );
     assert!(run(&new, "UPDATE authors SET key = 1").await.unwrap_err().may_be_done());
     assert!(failure(&new).await.contains("sql.version()"));
+}
+
+#[test]
+fn a_tester_runs_the_migrations_on_the_rows_of_the_previous_program() {
+    let mut old = Tester::<Sqlite<Notes>>::new();
+    old.call(steps("INSERT INTO authors (name) VALUES ('ada')")).unwrap();
+
+    let mut new = old.restart_as::<Sqlite<Notes<REBUILT>>>().unwrap();
+    assert_eq!(new.read(|sql| sql.version()), 0);
+    new.upgrade().unwrap();
+    assert_eq!(new.read(|sql| rows(sql, "SELECT count(key) FROM authors")).unwrap(), "1");
+
+    let error = new.restart_as::<Sqlite<Notes>>().err().unwrap();
+    assert!(error.to_string().contains("needs version 1"), "{error}");
+}
+
+#[tokio::test]
+async fn a_trial_finds_a_migration_that_fails_on_the_data_while_the_previous_program_can_return() {
+    if skip_without_unix("the trial uses the socket of `driftless app`") {
+        return;
+    }
+    let cluster = Cluster::of(1);
+    let member: Member = start(&cluster, 1);
+    fill(&member).await;
+    let numbers = read(&member, "SELECT count(*) FROM numbers").await;
+    member.stop().await;
+
+    let directory = cluster.data_dir(1);
+    let files = || std::fs::read_dir(directory.join("state")).unwrap().count();
+    let held = builder::<FAILING>(&cluster, 1).hold_upgrades().start().unwrap().handle();
+    assert_eq!(read(&held, "SELECT count(*) FROM numbers").await, numbers);
+    let files_before = files();
+
+    let Err(AdminError::Negative(why)) = ask(&directory, Request::TryUpgrade) else { panic!() };
+    assert!(
+        why.contains("UNIQUE constraint failed") && why.contains("in `CREATE UNIQUE INDEX"),
+        "{why}"
+    );
+    assert_eq!(files(), files_before);
+    run(&held, "INSERT INTO authors (name) VALUES ('after the trial')").await.unwrap();
+    held.stop().await;
+
+    let member: Member = start(&cluster, 1);
+    assert_eq!(read(&member, "SELECT count(*) FROM numbers").await, numbers);
+    assert!(ask(&directory, Request::TryUpgrade).unwrap().contains("no pending migration"));
 }

@@ -8,3 +8,4 @@ mod dated;
 mod processes;
 mod refusals;
 mod simulated;
+mod without_cluster;

@@ -40,7 +40,11 @@ fn backup(cluster: &Cluster, directory: &Path) -> Connection {
 
 #[test]
 fn the_guide_shows_this_program() {
-    let guide = include_str!("../../../../docs/library/sqlite.md").replace('\r', "");
+    let guide = concat!(
+        include_str!("../../../../docs/library/sqlite.md"),
+        include_str!("../../../../docs/library/releases.md")
+    )
+    .replace('\r', "");
     let words = |text: &str| text.split_whitespace().collect::<String>();
     let sources = [
         include_str!("../../src/bank.rs"),
@@ -48,6 +52,7 @@ fn the_guide_shows_this_program() {
         include_str!("../../src/main.rs"),
         include_str!("refusals.rs"),
         include_str!("simulated.rs"),
+        include_str!("without_cluster.rs"),
     ];
     let blocks: Vec<_> = guide
         .split("```rust,ignore\n")
@@ -241,6 +246,62 @@ fn each_acknowledged_transfer_exists_once_after_kills() {
 #[ignore = "long: .ci/run runs it"]
 fn each_acknowledged_transfer_exists_once_after_many_kills() {
     kill_under_load(30);
+}
+
+#[cfg(unix)]
+#[test]
+fn the_guide_holds_tries_rolls_back_and_completes_a_release_under_load() {
+    use driftless_harness::{Signal, signal};
+
+    let cluster = Cluster::of(3);
+    let app = |id, request| driftless::internal::ask(&cluster.data_dir(id), request);
+    let until_status_has = |id, line: &str| {
+        eventually(line, || app(id, Request::Status).ok().filter(|status| status.contains(line)))
+    };
+    let mut members: Vec<_> = (1..=3).map(|id| serve(&cluster, "serve", id)).collect();
+    let mut restart = |id: usize, program, load: &Load| {
+        eventually("the member may stop", || app(id, Request::MayStop).ok());
+        signal(members[id - 1].pid(), Signal::TERM);
+        assert!(members[id - 1].ended().success());
+        members[id - 1] = serve(&cluster, program, id);
+        eventually("all members are healthy", || app(id, Request::Check).ok());
+        load.wait_for(20);
+    };
+
+    let release = |load: &Load| {
+        restart(1, "serve-held", load);
+        until_status_has(2, "upgrade     waits for members 2, 3 to run the newest program");
+        let refusal = app(2, Request::CompleteUpgrade).unwrap_err().to_string();
+        assert!(refusal.contains("member 2 does not run the newest program"), "{refusal}");
+
+        for program in ["serve-held", "serve", "serve-held"] {
+            (1..=3).for_each(|id| restart(id, program, load));
+            until_status_has(1, "version     0 is agreed");
+        }
+        let guide = include_str!("../../../../docs/library/releases.md");
+        let shown =
+            guide.lines().filter(|it| it.starts_with("version  ") || it.starts_with("upgrade  "));
+        assert_eq!(shown.map(|line| until_status_has(1, line)).count(), 2);
+        let metrics = app(1, Request::Metrics).unwrap();
+        for sample in ["app_version{member=\"3\"} 1", "upgrade_waiting{reason=\"operator\"} 1"] {
+            assert!(metrics.contains(sample), "{metrics}");
+        }
+
+        let trial = app(1, Request::TryUpgrade).unwrap();
+        assert!(trial.starts_with("The migration to version 1 has taken"), "{trial}");
+        let dated =
+            || backup(&cluster, &cluster.data_dir(1)).column_exists(None, "transfers", "made_at");
+        assert_eq!(dated(), Ok(false));
+
+        let is_follower =
+            |id: &usize| !until_status_has(*id, "").contains(&format!("leader      {id},"));
+        for id in (1..=3).filter(is_follower) {
+            let reply = app(id, Request::CompleteUpgrade).unwrap();
+            assert_eq!(reply, "The members have agreed on version 1.\n");
+        }
+        assert_eq!(dated(), Ok(true));
+    };
+    Load::check(&cluster, |id| cluster.data_dir(id), release);
 }
 
 fn fill_for_a_while(filler: &Path) {

@@ -137,6 +137,18 @@ async fn processes_and_clients() -> Result<(), Box<dyn Error>> {
 }
 
 #[test]
+fn a_delayed_job_arrives_after_a_minute() -> Result<(), driftless::CallError> {
+    let mut queue = driftless::Tester::<Queue>::new();
+    queue.call(Command::PushLater(Duration::from_secs(60), "report".into()))?;
+    assert_eq!(queue.call(Command::Pop)?, None);
+
+    queue.advance(Duration::from_secs(60))?;
+    assert_eq!(queue.events("jobs").len(), 1);
+    assert_eq!(queue.read(|queue| queue.jobs.len()), 1);
+    Ok(())
+}
+
+#[test]
 fn jobs_are_never_empty() {
     let command = |random: &mut driftless_sim::random::Random| match random.below(3) {
         0 => Command::Push(format!("job {}", random.below(100))),

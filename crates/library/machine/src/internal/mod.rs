@@ -10,6 +10,7 @@ use crate::batch::{AppliedPosition, Batch};
 use bytes::Bytes;
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 /// A longer reply is not stored for retries. A retry then learns only that its command was applied.
 pub const KEPT_REPLY_BYTES_MAX: usize = 64 << 10;
@@ -50,6 +51,8 @@ pub struct Abilities<M: StateMachine> {
     pub check_database: fn(&Path) -> io::Result<()>,
     /// The content of an export, if it is not that of a snapshot. This may take long.
     pub export: fn(&M::Reader) -> io::Result<Option<ExportedState>>,
+    /// Runs the migrations that this program has beyond the agreed version, on a copy of the state. This may take long.
+    pub try_migrations: fn(&M::Reader) -> io::Result<Trial>,
 
     /// The metrics that `Handle::prometheus` adds to those of the member. It must not wait.
     pub metrics: fn(&M::Reader) -> Vec<Metric>,
@@ -79,6 +82,7 @@ impl<M: StateMachine> Default for Abilities<M> {
                 Err(io::Error::other("this state machine does not keep its state in SQLite"))
             },
             export: |_| Ok(None),
+            try_migrations: |_| Ok(Trial::default()),
             metrics: |_| Vec::new(),
             warning: |_| None,
         }
@@ -117,4 +121,13 @@ pub struct ExportedState {
     pub position: AppliedPosition,
     /// The bytes for [`StateMachine::restore`].
     pub content: std::fs::File,
+}
+
+/// See [`Abilities::try_migrations`].
+#[derive(Debug, Default)]
+pub struct Trial {
+    /// The version and the duration of each migration that has succeeded.
+    pub succeeded: Vec<(u32, Duration)>,
+    /// Why the next one has failed.
+    pub failure: Option<String>,
 }

@@ -9,6 +9,8 @@
 //! A program that lacks an agreed version stops at that entry, so its state does not diverge. The other
 //! members refuse it, with the reason.
 //!
+//! With the option `holds_upgrades`, the leader writes that entry only for the operator.
+//!
 //! A new cluster agrees on the protocol before its first command, among the initial members that have started
 //! (`membership/handlers/bootstrap.rs`).
 
@@ -25,6 +27,8 @@ const PROPOSE_RETRY_US: u64 = 10 * HOUSEKEEPING_US;
 #[derive(Debug)]
 pub(crate) struct VersionAgreement {
     supported: Versions,
+    /// Whether this member leaves the agreement to the operator.
+    pub(crate) is_held: bool,
     /// Whether a newer agreement may be possible: a peer has announced its versions, or the
     /// leader or the members have changed.
     due: bool,
@@ -40,6 +44,7 @@ impl VersionAgreement {
     pub(crate) fn new(committed_at_start: Index) -> Self {
         Self {
             supported: Versions { protocol: Version::NEWEST, machine: 0 },
+            is_held: false,
             due: true,
             retry_at: Time(0),
             reported: Versions::default(),
@@ -80,7 +85,7 @@ impl VersionAgreement {
                 actions.push(Action::Report(Report::Agreed(agreed)));
             }
         }
-        if !self.due || raft.role() != Role::Leader {
+        if !self.due || self.is_held || raft.role() != Role::Leader {
             self.due = false;
             return None;
         }
@@ -99,13 +104,20 @@ impl VersionAgreement {
     }
 
     /// The newest versions that every member supports. `None` if a member is not connected.
-    fn supported_by_all(&self, context: ChangeContext<'_>) -> Option<Versions> {
-        let ChangeContext { raft, applier, peers, .. } = context;
-        let me = raft.id();
-        let (in_force, applied) = (raft.membership(), applier.members().membership());
-        let mut others = in_force.iter().chain(applied.iter()).filter(|id| *id != me);
-        let older = |common: Versions, id: NodeId| Some(common.min(peers.versions_of(id)?));
-        others.try_fold(self.supported, older)
+    pub(crate) fn supported_by_all(&self, context: ChangeContext<'_>) -> Option<Versions> {
+        let older = |common: Versions, (_, versions): (_, Option<_>)| Some(common.min(versions?));
+        self.of_members(context).try_fold(self.supported, older)
+    }
+
+    /// The versions that each member supports, if it is connected. A member may occur twice.
+    pub(crate) fn of_members(
+        &self,
+        ChangeContext { raft, applier, peers, .. }: ChangeContext<'_>,
+    ) -> impl Iterator<Item = (NodeId, Option<Versions>)> {
+        let members = raft.membership().iter().chain(applier.members().membership().iter());
+        members.map(|id| {
+            (id, if id == raft.id() { Some(self.supported) } else { peers.versions_of(id) })
+        })
     }
 
     /// Stops this member if its program is too old for the agreed versions, because it would

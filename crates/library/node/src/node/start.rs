@@ -93,6 +93,13 @@ impl Node {
         peers.set_unassigned_addresses(&options.unassigned_addresses);
 
         let committed_at_start = hard_state.commit_index;
+        let mut changes = Changes::new(moment.random.rotate_left(48), committed_at_start);
+        // A new cluster has no previous program, and must reach the version of its first one.
+        let is_new_cluster = log_terms.last().index.0 == 0
+            && log_terms.membership().contains(node_id)
+            && !replacement;
+        changes.versions.is_held = options.holds_upgrades && !is_new_cluster;
+
         let replacement = replacement.then_some(incarnation);
         let restored = Restored { hard_state, trail: log_terms, replacement };
         let mut raft =
@@ -107,7 +114,7 @@ impl Node {
             storage: Storage::new(group, &options, damaged, committed_at_start),
             replication: Replication::new(group),
             requests: Requests::new(&options, moment.random),
-            changes: Changes::new(moment.random.rotate_left(48), committed_at_start),
+            changes,
             applier: Applier::new(applied, sessions, applied_members),
             snapshots,
             turns: Turns::new(&options.raft),

@@ -9,7 +9,7 @@ use crate::port::{Action, FrameFault, LinkId, SnapshotChunk, StopReason};
 use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
-use driftless_codec::{Entry, EntryKind, Fitness, PeerAddress, PeerFrame};
+use driftless_codec::{Entry, EntryKind, Fitness, PeerAddress, PeerFrame, Versions};
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Term, Zone};
 
@@ -75,7 +75,10 @@ impl Node {
             Err(other) => other,
         };
         match other {
-            PeerFrame::Forward { entries } => {
+            PeerFrame::Forward { mut entries } => {
+                entries.retain(|(kind, payload)| {
+                    *kind != EntryKind::Versions || self.may_agree_on(moment.now, payload)
+                });
                 if !entries.iter().all(|(kind, payload)| may_forward(peer, *kind, payload)) {
                     let change = self.peers.close(link, FrameFault::OutOfTurn, actions);
                     self.links_changed(moment, change, actions);
@@ -335,7 +338,7 @@ fn is_allowed_during_repair(frame: &PeerFrame) -> bool {
 }
 
 /// Whether a peer may forward this entry: a command, the request for a session of its own, the
-/// address of a member, or its step in a comparison.
+/// address of a member, its step in a comparison, or the operator's agreement on versions.
 fn may_forward(peer: NodeId, kind: EntryKind, payload: &Bytes) -> bool {
     match kind {
         EntryKind::Noop => ComparisonEntry::decode(payload).is_some_and(|entry| match entry {
@@ -344,10 +347,8 @@ fn may_forward(peer: NodeId, kind: EntryKind, payload: &Bytes) -> bool {
                 member == peer
             }
         }),
-        EntryKind::Membership
-        | EntryKind::Founders
-        | EntryKind::Placeholder
-        | EntryKind::Versions => false,
+        EntryKind::Membership | EntryKind::Founders | EntryKind::Placeholder => false,
+        EntryKind::Versions => Versions::decode(payload).is_ok(),
         EntryKind::PeerAddress => PeerAddress::decode(payload).is_ok(),
         EntryKind::Command => payload.len() >= ENVELOPE_BYTES,
         EntryKind::Session => OpenSession::decode(payload).is_ok_and(|open| open.node == peer),

@@ -74,6 +74,12 @@ pub enum ClientRequest {
         /// The request is answered by this time at the latest.
         deadline: Time,
     },
+    /// Propose the newest versions that all members support, although the upgrade is held. It is answered at once, and the
+    /// proposal may be lost.
+    CompleteUpgrade {
+        /// Identifies the request in the answer.
+        token: RequestToken,
+    },
     /// Serve no more clients, and save the state. The member can stop when this is answered.
     PrepareStop {
         /// Identifies the request in the answer.
@@ -92,6 +98,7 @@ impl ClientRequest {
             | Self::Transfer { token, .. }
             | Self::PromoteWhenReady { token, .. }
             | Self::ChooseState { token, .. }
+            | Self::CompleteUpgrade { token }
             | Self::PrepareStop { token } => *token,
         }
     }
@@ -229,6 +236,9 @@ pub enum RequestError {
          that a majority runs, and that all members run the same version"
     )]
     DigestsMissing,
+    /// The upgrade was not completed, because this member has an older program or is not connected.
+    #[error("member {0} does not run the newest program: upgrade and start it, or remove it")]
+    NotUpgraded(NodeId),
     /// The state machine is typed, and takes no bytes. Nothing was done.
     #[error("a typed state machine takes no bytes: use `call` instead of `propose`")]
     NotTyped,

@@ -15,6 +15,7 @@ mod report;
 mod settings;
 mod snapshot_jobs;
 mod stop_reason;
+mod upgrade;
 mod waits;
 
 pub use client::{Answer, ClientRequest, RequestError, RequestToken};
@@ -31,6 +32,7 @@ pub use snapshot_jobs::{
     Keeping, SavedState, SnapshotChunk, SnapshotDone, SnapshotFailure, SnapshotJob, Unused,
 };
 pub use stop_reason::StopReason;
+pub use upgrade::{Upgrade, UpgradeWait};
 pub use waits::{Wait, Waits};
 
 use crate::apply::job::{ApplyJob, BatchOutcome};

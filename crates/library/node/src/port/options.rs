@@ -49,6 +49,8 @@ pub struct NodeOptions {
     pub unassigned_addresses: Vec<String>,
     /// Add each process that asks for it as a member. Otherwise, only a member can add another one.
     pub allows_joins: bool,
+    /// As leader, agree on newer versions only when the operator asks for it. Until then, the previous program can return.
+    pub holds_upgrades: bool,
     /// How long the only initial member listens before it bootstraps a cluster. It stops if a member of an earlier cluster
     /// calls, because it has then lost its disk.
     pub first_listen_us: u64,
@@ -82,6 +84,7 @@ impl NodeOptions {
             compare_every_us: 300_000_000,
             unassigned_addresses: Vec::new(),
             allows_joins: false,
+            holds_upgrades: false,
             first_listen_us: 1_000_000,
             replaces_earlier_cluster: false,
             is_cluster_closed: false,

@@ -5,6 +5,7 @@ use crate::backend_types::{BackendTypes, Outcome};
 use crate::context::Context;
 use crate::failures::MemberError;
 use driftless_machine::Snapshot;
+use driftless_machine::internal::Trial;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
@@ -20,6 +21,9 @@ pub type VisitRow<'a> = dyn FnMut(&[u8], &[u8]) -> Result<(), MemberError> + 'a;
 /// Writes a copy of the database without its free space, on any thread. Returns it, and its value in the library's row with the
 /// given key. `None`: only a snapshot can copy this schema.
 pub type ExportJob = Box<dyn FnOnce(&[u8]) -> Result<Option<(File, Vec<u8>)>, MemberError> + Send>;
+
+/// Runs the pending migrations on a copy of the database, on any thread.
+pub type TrialJob = Box<dyn FnOnce() -> Result<Trial, MemberError> + Send>;
 
 /// The release whose SQL the members have agreed on. Each entry of a log keeps the behaviour that it had.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -101,6 +105,9 @@ pub trait Database: BackendTypes {
 
     /// Prepares an export of the current state, or of a later one.
     fn export(&self) -> Result<ExportJob, MemberError>;
+
+    /// Prepares a trial of the migrations that have not run yet.
+    fn try_migrations(&self, conditions: Conditions) -> Result<TrialJob, MemberError>;
 
     /// The state as of now, for reads while further batches are applied. `None`: they must use `self`.
     fn view(&self) -> Option<Self>;

@@ -18,7 +18,7 @@ use crate::state::State;
 use crate::stored::needs_newer_program;
 use database::{Behaviour, Conditions, Database, Syncer};
 use driftless_machine::Batch;
-use driftless_machine::internal::ExportedState;
+use driftless_machine::internal::{ExportedState, Trial};
 use driftless_machine::{Durable, Failure, Snapshot, SyncJob};
 use driftless_node::codec::Version;
 use std::io::{self, Read};
@@ -130,6 +130,11 @@ impl<A: Database> Store<A> for InDatabase<A> {
         }))
     }
 
+    fn try_migrations(state: &State<A>) -> Result<Trial, MemberError> {
+        let job = state.read(|replica| replica.app.try_migrations(migration_conditions(replica)));
+        job.map_err(|error| error.to_string())??()
+    }
+
     fn open(
         &mut self,
         state: &Arc<State<A>>,
@@ -235,8 +240,12 @@ fn apply_once<A: Database>(
 }
 
 fn migrate<A: Database>(replica: &mut Replica<A>) -> Result<(), MemberError> {
-    // No command has this number, so none gets the same random numbers.
-    replica.app.migrate(replica.version, conditions(&replica.agenda, !replica.steps))
+    replica.app.migrate(replica.version, migration_conditions(replica))
+}
+
+/// No command has this number, so none gets the same random numbers.
+fn migration_conditions<A: Database>(replica: &Replica<A>) -> Conditions {
+    conditions(&replica.agenda, !replica.steps)
 }
 
 fn conditions<C>(agenda: &Agenda<C>, step: u64) -> Conditions {

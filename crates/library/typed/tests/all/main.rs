@@ -6,6 +6,7 @@ mod formats;
 mod snapshots;
 mod streams;
 mod support;
+mod tester;
 mod ticks;
 mod values;
 mod versions;

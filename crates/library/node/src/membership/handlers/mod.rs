@@ -3,6 +3,7 @@
 pub(crate) mod bootstrap;
 pub(crate) mod forced;
 pub(crate) mod joining;
+mod upgrades;
 
 use crate::Node;
 use crate::membership::ChangeContext;
@@ -260,26 +261,5 @@ impl Node {
         }
         let (me, leader) = (self.raft.id(), self.raft.leader());
         actions.extend(self.changes.transfers.settle(moment.now, me, leader));
-    }
-
-    /// Tells the algorithm which peers lack the agreed versions. As leader, also proposes the versions that all members
-    /// support, if they are newer.
-    pub(crate) fn agree_on_versions(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if !self.changes.versions.is_idle() {
-            let agreed = self.agreed_versions();
-            let is_too_old =
-                |id: &NodeId| self.peers.versions_of(*id).is_some_and(|it| !it.covers(agreed));
-            let too_old = self.peers.reached().keys().copied().filter(is_too_old);
-            self.inform(Input::TooOld(too_old.collect()));
-        }
-        let context = ChangeContext {
-            now: moment.now,
-            raft: &self.raft,
-            applier: &self.applier,
-            peers: &self.peers,
-        };
-        if let Some(versions) = self.changes.versions.advance(context, actions) {
-            self.propose_own(moment, EntryKind::Versions, &[versions.encode()], actions);
-        }
     }
 }

@@ -75,7 +75,8 @@ impl Cluster {
         let founders = self.members.iter().filter(|(_, member)| !member.joined);
         let founders = Membership::of(founders.map(|(id, _)| NodeId(*id)));
         let member = self.members.get_mut(&id).expect("a member");
-        member.machine = Tally { is_compared: member.machine.is_compared, ..Tally::default() };
+        let Tally { is_compared, version, .. } = member.machine;
+        member.machine = Tally { is_compared, version, ..Tally::default() };
         member.stopped = None;
         member.dials.clear();
         member.asked.clear();

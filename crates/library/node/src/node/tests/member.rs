@@ -28,6 +28,8 @@ pub(super) struct Tally {
     pub(super) next_timer: Option<Duration>,
     /// Whether the members compare their states, and confirm their outcomes.
     pub(super) is_compared: bool,
+    /// The version of its program.
+    pub(super) version: u32,
 }
 
 impl StateMachine for Tally {
@@ -55,6 +57,10 @@ impl StateMachine for Tally {
         let lines = io::BufReader::new(snapshot).split(b'\n');
         self.seen = lines.map(|line| line.map(Bytes::from)).collect::<io::Result<_>>()?;
         Ok(())
+    }
+
+    fn newest_version(&self) -> u32 {
+        self.version
     }
 
     fn time_since(&self) -> Option<u32> {

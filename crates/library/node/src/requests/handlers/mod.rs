@@ -42,6 +42,10 @@ impl Node {
             ClientRequest::ChooseState { token, deadline } => {
                 self.choices.add(moment.now, token, deadline);
             }
+            ClientRequest::CompleteUpgrade { token } => {
+                self.complete_upgrade(moment, actions);
+                actions.push(Action::Answer { token, answer: Answer::Changed });
+            }
             ClientRequest::PrepareStop { token } => self.prepare_stop(moment.now, token, actions),
             ClientRequest::Propose { token, command, deadline } => {
                 let (bytes, bytes_max) = (command.len(), self.command_bytes_max());
