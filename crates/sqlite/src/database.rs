@@ -10,13 +10,13 @@ use crate::sqlite::{Role, Sqlite};
 use crate::test_disk::SimulatedDisk;
 use crate::wal::Frames;
 use crate::writer::{Writer, check};
-use crate::{arrivals, export, schema, trial};
+use crate::{arrivals, export, schema, tokens, trial};
 use driftless_machine::Snapshot;
-use driftless_typed::MemberError;
 use driftless_typed::{
     Backend, Behaviour, Conditions, Database, ExportJob, InDatabase, Outcome, Syncer, TrialJob,
     VisitRow,
 };
+use driftless_typed::{CommandError, MemberError};
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
@@ -43,6 +43,12 @@ impl<D: SqlApp> Sqlite<D> {
 #[doc(hidden)]
 impl<D: SqlApp> Database for Sqlite<D> {
     type TestDisk = SimulatedDisk;
+
+    const MIGRATIONS: &[&str] = D::SCHEMA;
+
+    fn digest_of(texts: &[&str]) -> u64 {
+        tokens::digest_of(texts)
+    }
 
     fn closed() -> Self {
         Self::new(Role::Closed(Sql::closed()), None)
@@ -90,8 +96,8 @@ impl<D: SqlApp> Database for Sqlite<D> {
         self.writer()?.checked(visited)?
     }
 
-    fn has_schema(&self) -> bool {
-        self.version.is_some()
+    fn schema_version(&self) -> Option<u32> {
+        self.version
     }
 
     fn begin(&mut self, behaviour: Behaviour) -> Result<(), MemberError> {
@@ -104,6 +110,18 @@ impl<D: SqlApp> Database for Sqlite<D> {
 
     fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), MemberError> {
         self.writer_mut()?.migrate(version, conditions)
+    }
+
+    fn attempt_migrations(
+        &mut self,
+        texts: &[&str],
+        conditions: Conditions,
+    ) -> Result<Result<(), CommandError>, MemberError> {
+        let result = self.writer_mut()?.attempt_migrations(texts, conditions)?;
+        if let Err(why) = &result {
+            log::warn!("an upgrade has stopped, and the previous version serves: {why}");
+        }
+        Ok(result)
     }
 
     fn execute(

@@ -43,7 +43,7 @@
 // | `reset.rs`, `deferred.rs` | keep them independent of the start of a member, and of its batches |
 // | `sqlite.rs`, `database.rs` | the state, and its boundary to `driftless-typed` |
 // | `writer.rs`, `views.rs` | the transactions of batches, and those of reads |
-// | `schema.rs`, `trial.rs`, `catalogue.rs` | migrations, their trial on a copy, and the objects of a schema |
+// | `schema.rs`, `trial.rs`, `tokens.rs`, `catalogue.rs` | migrations, their trial on a copy, their comparison, and the objects of a schema |
 // | `files.rs`, `wal.rs`, `full_disk.rs` | the files of a member, their syncs and their size |
 // | `pages.rs`, `export.rs`, `contents.rs` | copies of the database for members and for operators, and the bytes by which members compare it |
 // | `changes.rs`, `compared.rs` | the hash of the rows that a command writes, and the tables that count |
@@ -77,6 +77,7 @@ mod special;
 mod sql;
 mod sqlite;
 mod test_disk;
+mod tokens;
 mod trial;
 mod trouble;
 mod views;

@@ -4,7 +4,7 @@ use crate::catalogue::texts;
 use rusqlite::functions::{Context, FunctionFlags};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Error, Result};
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 
 /// For each table and view, statements that compile all of its triggers, constraints, defaults and indexes.
 const EXPLAIN_EACH_USE: &str = "
@@ -59,6 +59,15 @@ impl Program {
             )?;
         }
         Ok(())
+    }
+
+    pub(crate) fn remove_functions(
+        self,
+        connection: &Connection,
+        versions: Range<u32>,
+    ) -> Result<()> {
+        let mut removed = self.functions.iter().filter(|it| versions.contains(&it.since));
+        removed.try_for_each(|it| connection.remove_function(it.name, i32::from(it.arguments)))
     }
 
     /// Checks the functions with a connection that has none of them yet.

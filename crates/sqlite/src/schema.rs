@@ -7,6 +7,7 @@ use crate::math;
 use crate::program::{Program, is_call_in_schema};
 use crate::reset::{numbered_columns, rename_random_columns, reset};
 use crate::sql::Sql;
+use crate::tokens::is_same_sql;
 use crate::trouble::Trouble;
 use driftless_typed::MemberError;
 use driftless_typed::{Behaviour, Conditions, next_random};
@@ -48,9 +49,8 @@ pub(crate) fn version_of(history: &[String], schema: &[&str]) -> Result<Option<u
         ).into());
     }
 
-    let is_same = |stored: &str, own: &str| stored.split_whitespace().eq(own.split_whitespace());
     if let Some(changed) =
-        history.iter().zip(schema).position(|(stored, own)| !is_same(stored, own))
+        history.iter().zip(schema).position(|(stored, own)| !is_same_sql(stored, own))
     {
         return Err(format!(
             "entry {changed} of `SCHEMA` has changed since it ran, and it will not run again: append a new entry for \
@@ -61,42 +61,46 @@ pub(crate) fn version_of(history: &[String], schema: &[&str]) -> Result<Option<u
     Ok(version.map(|version| version as u32))
 }
 
-/// Runs the entries of the schema that the database lacks, up to `version`.
+/// Runs `texts` as the migrations to the next versions. The error names the entry and the cause.
 pub(crate) fn migrate(
     sql: &mut Sql,
     program: Program,
-    version: u32,
+    texts: &[&str],
     mut conditions: Conditions,
-) -> Result<(), MemberError> {
-    for next in sql.version.map_or(0, |done| done + 1)..=version {
+) -> Result<(), String> {
+    for (next, text) in (sql.version.map_or(0, |done| done + 1)..).zip(texts) {
         conditions.seed = next_random(&mut conditions.seed);
-        run_migration(sql, program, next, conditions)
+        run_migration(sql, program, (next, text), conditions)
             .map_err(|why| failed_migration(next, &why.to_string()))?;
         sql.version = Some(next);
     }
     Ok(())
 }
 
-pub(crate) fn failed_migration(version: u32, why: &str) -> String {
+fn failed_migration(version: u32, why: &str) -> String {
     let hint = if is_call_in_schema(why) {
         "; only statements can call the functions of `FUNCTIONS`"
     } else {
         ""
     };
-    format!(
-        "entry {version} of `SCHEMA` has failed ({why}{hint}), and has changed nothing: correct it, and start the member again"
-    )
+    format!("entry {version} of `SCHEMA` has failed ({why}{hint})")
+}
+
+/// The error of a member that cannot continue without the migration.
+pub(crate) fn needs_correction(failure: &str) -> MemberError {
+    MemberError(format!(
+        "{failure}, and has changed nothing: correct it, and start the member again"
+    ))
 }
 
 /// Foreign keys are checked only at the end. Otherwise, replacing a table would delete the rows that refer to it.
 fn run_migration(
     sql: &Sql,
     program: Program,
-    version: u32,
+    (version, text): (u32, &str),
     conditions: Conditions,
 ) -> crate::error::Result<()> {
-    let text = program.schema[version as usize];
-    sql.add_functions(program, version)?;
+    sql.use_functions(program, version)?;
     sql.own(|connection| record_migration(connection, version, text))?;
     if text.trim().is_empty() {
         return Ok(());
@@ -153,15 +157,16 @@ pub(crate) fn rehearse(program: Program) -> Result<Sql, MemberError> {
     };
     let mut sql = create().map_err(|error| error.to_string())?;
 
-    for version in 0..=program.version() {
-        migrate(&mut sql, program, version, Conditions::default())?;
+    for (version, text) in (0..).zip(program.schema) {
+        migrate(&mut sql, program, &[text], Conditions::default())
+            .map_err(|why| needs_correction(&why))?;
         let check = |connection: &Connection| {
             program.check_calls_in_schema(connection)?;
             Ok(math::check_indexes(connection))
         };
         sql.own(check)
             .unwrap_or_else(|error| Err(error.into()))
-            .map_err(|error| failed_migration(version, &error.to_string()))?;
+            .map_err(|error| needs_correction(&failed_migration(version, &error.to_string())))?;
     }
     Ok(sql)
 }

@@ -290,11 +290,15 @@ impl Sql {
         if earlier == Behaviour::Release03 { Ok(()) } else { self.own(math::add) }
     }
 
-    /// Adds the functions that `version` of the program has. SQLite cannot replace one while an R-tree is being written.
-    pub(crate) fn add_functions(&self, program: Program, version: u32) -> Result<()> {
+    /// Gives the connection the functions that `version` of the program has. SQLite cannot replace one while an R-tree is being written.
+    pub(crate) fn use_functions(&self, program: Program, version: u32) -> Result<()> {
         let next = self.watch.lock().next_function_version;
-        self.own(|connection| program.add_functions(connection, next..=version))?;
-        self.watch.lock().next_function_version = next.max(version + 1);
+        self.own(|connection| {
+            // A failed migration leaves its functions behind, which a restarted member would not have.
+            program.remove_functions(connection, version + 1..next)?;
+            program.add_functions(connection, next..=version)
+        })?;
+        self.watch.lock().next_function_version = version + 1;
         Ok(())
     }
 
@@ -343,7 +347,7 @@ impl Sql {
         refusal.filter(|_| is_refusal(&error)).map_or(error, refused)
     }
 
-    fn remember(&self, trouble: Trouble) {
+    pub(crate) fn remember(&self, trouble: Trouble) {
         self.watch.lock().trouble.get_or_insert(trouble);
     }
 

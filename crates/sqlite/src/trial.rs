@@ -3,11 +3,10 @@
 use crate::error::Result;
 use crate::export::copy_rows;
 use crate::program::Program;
-use crate::trouble::Trouble;
 use crate::views::View;
 use crate::writer::Writer;
 use driftless_machine::internal::Trial;
-use driftless_typed::{Behaviour, Conditions, MemberError};
+use driftless_typed::{Behaviour, CommandError, Conditions};
 use std::time::Instant;
 
 /// An error means that this machine could not try the migrations.
@@ -24,16 +23,26 @@ pub(crate) fn run(view: View, program: Program, conditions: Conditions) -> Resul
     let mut writer = Writer::open(&files, program)?;
     for version in writer.sql.version() + 1..=program.version() {
         let began = Instant::now();
-        writer.begin(Behaviour::Release03)?;
-        match writer.migrate(version, conditions) {
-            Ok(()) => writer.commit()?,
-            Err(why) if matches!(writer.sql.trouble(), None | Some(Trouble::Data(_))) => {
-                let MemberError(why) = why;
-                return Ok(Trial { failure: Some(why), ..trial });
-            }
-            Err(why) => return Err(why.into()),
+        if let Err(CommandError(why)) =
+            migrate(&mut writer, program.schema[version as usize], conditions)?
+        {
+            return Ok(Trial { failure: Some(why), ..trial });
         }
         trial.succeeded.push((version, began.elapsed()));
     }
     Ok(trial)
+}
+
+fn migrate(
+    writer: &mut Writer,
+    text: &str,
+    conditions: Conditions,
+) -> Result<std::result::Result<(), CommandError>> {
+    loop {
+        writer.begin(Behaviour::Release03)?;
+        match writer.attempt_migrations(&[text], conditions) {
+            Ok(result) => return Ok(writer.commit().map(|()| result)?),
+            Err(why) => writer.abort(why)?,
+        }
+    }
 }

@@ -130,7 +130,7 @@ impl Writer {
         let sql = &mut self.sql;
         sql.version = schema::version_of(&sql.own(schema::history)?, self.program.schema)?;
         sql.has_old_schema = sql.version() < self.program.version();
-        sql.add_functions(self.program, sql.version())?;
+        sql.use_functions(self.program, sql.version())?;
 
         self.has_virtual_tables = sql.own(schema::has_virtual_tables)?;
         let in_schema = sql.own(schema::functions_in_schema)?;
@@ -184,6 +184,7 @@ impl Writer {
         Ok(())
     }
 
+    /// Runs the migrations of this program up to `version`. The member cannot continue if one of them fails.
     pub(crate) fn migrate(
         &mut self,
         version: u32,
@@ -192,19 +193,35 @@ impl Writer {
         if self.sql.version >= Some(version) {
             return Ok(());
         }
+        let next = self.sql.version.map_or(0, |done| done as usize + 1);
+        let result =
+            self.attempt_migrations(&self.program.schema[next..=version as usize], conditions)?;
+        result.map_err(|CommandError(why)| schema::needs_correction(&why))
+    }
+
+    /// Runs `texts` as the migrations to the next versions. An error of the data aborts the batch, and is the result of its next attempt.
+    pub(crate) fn attempt_migrations(
+        &mut self,
+        texts: &[&str],
+        conditions: Conditions,
+    ) -> Result<Result<(), CommandError>, MemberError> {
         if let Some(DataError(why)) = self.batch.doomed.get(&conditions.step) {
-            return Err(schema::failed_migration(version, why).into());
+            return Ok(Err(CommandError(why.clone())));
         }
 
         self.update_largest_row_ids()?;
         *self.sql.changes.lock() = Changes::default();
         self.checked(self.sql.own(drop_triggers))?;
         self.batch.step = Some(conditions.step);
-        let migrated = schema::migrate(&mut self.sql, self.program, version, conditions);
-        self.checked(migrated)?;
+        if let Err(why) = schema::migrate(&mut self.sql, self.program, texts, conditions) {
+            // An earlier trouble stays, so that a failure of this machine is no outcome.
+            self.sql.remember(Trouble::Data(DataError(why)));
+        }
+        check(&self.sql, &self.files)?;
+
         self.batch.step = None;
         self.batch.has_new_statistics = true;
-        self.follow_schema()
+        self.follow_schema().map(Ok)
     }
 
     /// Runs a command. If it fails as it does on all members, or if its reply `is_failure`, the database stays as it was.

@@ -16,7 +16,7 @@ use crate::storage::export_file::Export;
 use driftless_node::machine::StateMachine;
 use driftless_node::machine::internal::Trial;
 use driftless_node::raft::{Change, ChangeRefusal, NodeId, TransferRefusal};
-use driftless_node::{Member, MemberKind, Members, Readmission, RequestError};
+use driftless_node::{Member, MemberKind, Members, Readmission, RequestError, Upgrade};
 use driftless_url::share_address;
 use std::fmt::Write as _;
 use std::io;
@@ -106,7 +106,7 @@ impl<M: StateMachine> MemberService<M> {
             let _ = writeln!(text, "The migration to version {version} has taken {took:.1?}.");
         }
         match failure {
-            Some(why) => Err(Negative(format!("{text}On a copy of the data, {why}\n"))),
+            Some(why) => Err(Negative(format!("{text}On a copy of the data, {why}.\n"))),
             None if text.is_empty() => {
                 Ok("The program of this member has no pending migration.\n".into())
             }
@@ -114,23 +114,15 @@ impl<M: StateMachine> MemberService<M> {
         }
     }
 
-    /// A migration may take any time, so this waits for as long as the member applies it.
     async fn complete_upgrade(&self) -> Result<String, AdminError> {
-        let mut result = in_time(self.handle.complete_upgrade()).await?;
-        while result == Err(RequestError::TimedOut) && self.is_migrating() {
-            result = in_time(self.handle.complete_upgrade()).await?;
+        let result = self.handle.complete_upgrade().await;
+        let Upgrade { agreed, waits_for, .. } = self.handle.upgrade();
+        if let (Err(RequestError::MigrationFailed), Some(wait)) = (result, waits_for) {
+            return Err(Refused(format!("the upgrade {wait}")));
         }
         result?;
         log::info!("an operator has completed the upgrade");
-        Ok(format!(
-            "The members have agreed on version {}.\n",
-            self.handle.upgrade().agreed.machine
-        ))
-    }
-
-    fn is_migrating(&self) -> bool {
-        let status = self.handle.status();
-        status.applied_index < status.commit_index && self.handle.upgrade().waits_for().is_none()
+        Ok(format!("The members have agreed on version {}.\n", agreed.machine))
     }
 
     async fn judge(&self) -> Verdict {

@@ -66,7 +66,7 @@ fn version_lines(upgrade: &Upgrade) -> Vec<String> {
     });
     let mut lines =
         vec![format!("version     {} is agreed{}", agreed.machine, members.collect::<String>())];
-    lines.extend(upgrade.waits_for().map(|wait| format!("upgrade     {wait}")));
+    lines.extend(upgrade.waits_for.as_ref().map(|wait| format!("upgrade     {wait}")));
     lines
 }
 

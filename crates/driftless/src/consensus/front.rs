@@ -99,7 +99,10 @@ impl Front {
                 _ = self.publishers.reached.send_replace(node.reached().clone());
                 publish_change(&self.publishers.upgrade, node.upgrade());
             }
-            (Action::MembersChanged | Action::ReachedChanged, None) => {}
+            (Action::UpgradeChanged, Some(node)) => {
+                publish_change(&self.publishers.upgrade, node.upgrade());
+            }
+            (Action::MembersChanged | Action::ReachedChanged | Action::UpgradeChanged, None) => {}
             _ => unreachable!("the thread executes all other actions"),
         }
     }

@@ -87,9 +87,12 @@ fn write_upgrade(text: &mut MetricsText, upgrade: &Upgrade) {
         }
     }
 
-    let current = upgrade.waits_for().map(|wait| match wait {
+    let current = upgrade.waits_for.as_ref().map(|wait| match wait {
         UpgradeWait::Members(_) => "members",
+        UpgradeWait::OtherMigrations(_) => "other_migrations",
         UpgradeWait::Operator => "operator",
+        UpgradeWait::Migration => "migration",
+        UpgradeWait::FailedMigration { .. } => "failed_migration",
         _ => "leader",
     });
     let name = "driftless_upgrade_waiting";
@@ -98,7 +101,9 @@ fn write_upgrade(text: &mut MetricsText, upgrade: &Upgrade) {
         "gauge",
         "1 for the reason why the members have not agreed on a newer program.",
     );
-    for reason in ["members", "operator", "leader"] {
+    for reason in
+        ["members", "other_migrations", "operator", "migration", "failed_migration", "leader"]
+    {
         text.sample(name, &format!("reason=\"{reason}\""), u8::from(Some(reason) == current));
     }
 }

@@ -7,7 +7,7 @@ use driftless_node::{ClientRequest, RequestError, Upgrade, UpgradeWait};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The proposal of an agreement is repeated after this time, because it may be lost.
+/// The request to the leader is repeated after this time, because it may be lost.
 const REPEAT_AFTER: Duration = Duration::from_secs(1);
 
 impl<M: StateMachine> Handle<M> {
@@ -16,29 +16,45 @@ impl<M: StateMachine> Handle<M> {
         self.shared.views.upgrade.borrow().clone()
     }
 
-    /// Lets the members agree on the version of their program, although they [hold upgrades](crate::Builder::hold_upgrades).
-    /// **The previous program cannot start afterwards.**
+    /// Lets the members agree on the version of their program, although they [hold upgrades](crate::Builder::hold_upgrades), or
+    /// although its migration has failed before. **The previous program cannot start afterwards.**
     ///
-    /// The call fails with [`RequestError::NotUpgraded`] unless all members run the same program. It succeeds if they have
-    /// agreed already.
+    /// The call fails unless all members run the same program, and succeeds if they have agreed already. The time of a migration
+    /// does not count for its timeout.
     pub async fn complete_upgrade(&self) -> Result<(), RequestError> {
-        let deadline = self.deadline();
         let mut upgrades = self.shared.views.upgrade.clone();
-        self.read_barrier(deadline).await?;
-        loop {
-            let waits_for = upgrades.borrow_and_update().waits_for();
-            match waits_for {
-                None => break,
-                Some(UpgradeWait::Members(ids)) => return Err(RequestError::NotUpgraded(ids[0])),
-                Some(_) if Instant::now() >= deadline => return Err(RequestError::TimedOut),
-                Some(_) => {}
-            }
-            self.request(0, |token| ClientRequest::CompleteUpgrade { token }).await?;
-            background::until(deadline.min(Instant::now() + REPEAT_AFTER), upgrades.changed())
-                .await;
-        }
+        self.read_barrier(self.deadline()).await?;
+        let earlier_attempts = match upgrades.borrow().waits_for {
+            Some(UpgradeWait::FailedMigration { attempts, .. }) => attempts,
+            _ => 0,
+        };
 
-        // The migrations have run once this member has applied the agreement.
-        self.read_barrier(deadline).await
+        let mut deadline = self.deadline();
+        loop {
+            let waits_for = upgrades.borrow_and_update().waits_for.clone();
+            match waits_for {
+                None => return self.read_barrier(self.deadline()).await,
+                Some(UpgradeWait::Members(ids)) => return Err(RequestError::NotUpgraded(ids[0])),
+                Some(UpgradeWait::OtherMigrations(ids)) => {
+                    return Err(RequestError::OtherMigrations(ids[0]));
+                }
+                Some(UpgradeWait::FailedMigration { attempts, .. })
+                    if attempts > earlier_attempts =>
+                {
+                    return Err(RequestError::MigrationFailed);
+                }
+                Some(UpgradeWait::Migration) => deadline = self.deadline() + REPEAT_AFTER,
+                Some(_) if Instant::now() >= deadline => return Err(RequestError::TimedOut),
+                Some(_) => {
+                    _ = self.request(0, |token| ClientRequest::CompleteUpgrade { token }).await?
+                }
+            }
+
+            let changed =
+                background::until(Instant::now() + REPEAT_AFTER, upgrades.changed()).await;
+            if matches!(changed, Some(Err(_))) {
+                return Err(RequestError::Stopped);
+            }
+        }
     }
 }

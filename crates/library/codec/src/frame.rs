@@ -227,6 +227,10 @@ pub enum PeerFrame {
     },
     /// The hashes of the outcomes. They are sent only after the agreement on protocol 5.
     Outcomes(Outcomes),
+    /// A hash of the migrations of the sender's program. Since protocol 5.
+    Migrations(u64),
+    /// The operator asks the leader for the next step of an upgrade. Since protocol 5.
+    CompleteUpgrade,
     /// A leader with a slow batch looks for a successor.
     ApplyProbe(ApplyProbe),
     /// The sender announces its place in the queue for saving snapshots.

@@ -165,6 +165,11 @@ impl PeerFrame {
                 outcomes.put(out);
                 18
             }
+            Self::Migrations(digest) => {
+                out.put_u64_le(*digest);
+                19
+            }
+            Self::CompleteUpgrade => 20,
             Self::ApplyProbe(_)
             | Self::SnapshotClaim(_)
             | Self::Disputed
@@ -260,6 +265,8 @@ impl PeerFrame {
             16 => Self::LeaderRequests { requests: decode_requests(reader)? },
             17 => Self::LeaderReplies { replies: decode_replies(reader)? },
             18 => Self::Outcomes(Outcomes::take(reader)?),
+            19 => Self::Migrations(reader.u64("the hash of the migrations")?),
+            20 => Self::CompleteUpgrade,
             other => {
                 return Err(DecodeError::Invalid { what: "the kind", value: u64::from(other) });
             }

@@ -70,6 +70,9 @@ pub struct BatchContext {
     /// Whether some earlier outcomes will never be confirmed. The machine must forget its stored replies and events.
     #[doc(hidden)]
     pub discards_outcomes: bool,
+    /// The batch begins with this attempt at a migration: see `Migrations::next`.
+    #[doc(hidden)]
+    pub migration: Option<Bytes>,
 }
 
 impl BatchContext {
@@ -81,6 +84,7 @@ impl BatchContext {
         reply_bytes_max: usize::MAX,
         awaited: None,
         discards_outcomes: false,
+        migration: None,
     };
 
     /// Whether the time advances anywhere in the batch.

@@ -7,7 +7,7 @@ use crate::backend_types::BackendTypes;
 use crate::failures::MemberError;
 use crate::replica::{Execute, Output, Replica};
 use crate::state::State;
-use driftless_machine::internal::{ExportedState, Trial};
+use driftless_machine::internal::{ExportedState, Migrations, Trial};
 use driftless_machine::{Batch, Durable, Failure, Snapshot, SyncJob};
 use std::io::Read;
 use std::path::Path;
@@ -64,6 +64,14 @@ pub trait Store<A: BackendTypes>: Execute<A> + Default + Send + 'static {
     fn export(_: &State<A>) -> Result<Option<ExportedState>, MemberError> {
         Ok(None)
     }
+
+    /// A hash of the migrations up to the version `newest`; `None` if the state has no migrations.
+    fn digest_of_migrations(_newest: u32) -> Option<u64> {
+        None
+    }
+
+    /// Replaces `known` if the migrations of the state have changed.
+    fn update_migrations(_: &Replica<A>, _newest: u32, _known: &mut Option<Arc<Migrations>>) {}
 
     /// See [`Abilities::try_migrations`](driftless_machine::internal::Abilities::try_migrations).
     fn try_migrations(_: &State<A>) -> Result<Trial, MemberError> {

@@ -13,7 +13,7 @@ use crate::reader::Reader;
 use crate::replica::{Inspect, Output, Replica, Step};
 use crate::state::State;
 use bytes::Bytes;
-use driftless_machine::internal::{Abilities, Replies};
+use driftless_machine::internal::{Abilities, Migrations, Replies};
 use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, SyncJob};
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
@@ -36,6 +36,7 @@ pub struct Typed<A: Backend> {
     newest_version: u32,
     /// The entry with this program's `Default`, until the cluster has its initial state.
     initial: Option<Bytes>,
+    migrations: Option<Arc<Migrations>>,
     next_timer: Option<Duration>,
     /// The number of calls of `apply` that have led to the state.
     steps: u64,
@@ -56,6 +57,7 @@ impl<A: Backend> Typed<A> {
             directory: None,
             newest_version: A::RULES.version,
             initial,
+            migrations: None,
             next_timer: None,
             steps: 0,
             failure: None,
@@ -151,6 +153,7 @@ impl<A: Backend> Typed<A> {
     fn note_state(&mut self, replica: &Replica<A>, began: Stopwatch, has_new_time: bool) {
         self.next_timer = replica.agenda.next_timer();
         self.steps = replica.steps;
+        A::Store::update_migrations(replica, self.newest_version, &mut self.migrations);
         self.initial.take_if(|_| replica.has_begun);
         let mut facts = self.reader.state.facts.lock();
         (facts.sessions, facts.timers) = (replica.sessions.count(), replica.agenda.timers());
@@ -325,6 +328,8 @@ impl<A: Backend> StateMachine for Typed<A> {
             checkpoint_files: |_| None,
             check_database: |file| A::Store::check_database(file).map_err(io::Error::other),
             export: |reader| A::Store::export(&reader.state).map_err(io::Error::other),
+            digest_of_migrations: |machine| A::Store::digest_of_migrations(machine.newest_version),
+            migrations: |machine| machine.migrations.clone(),
             try_migrations: |reader| {
                 A::Store::try_migrations(&reader.state).map_err(io::Error::other)
             },

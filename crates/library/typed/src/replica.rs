@@ -22,6 +22,8 @@ use std::collections::BTreeMap;
 
 /// The digest of a failed command. Programs may word its error differently.
 const FAILED_DIGEST: u64 = 1;
+/// The digest of a successful migration. Its rows are too many for a hash, so only a comparison covers them.
+const MIGRATED_DIGEST: u64 = 2;
 
 /// Everything that a snapshot contains.
 #[derive(Serialize, Deserialize)]
@@ -33,12 +35,25 @@ pub struct Replica<A: BackendTypes> {
     /// Whether `app` is the state of the cluster, and no longer the `Default` of this program.
     #[serde(skip)]
     pub(crate) has_begun: bool,
+    /// Only a database has migrations.
+    #[serde(skip)]
+    pub(crate) failed_migration: Option<FailedMigration>,
     /// The number of calls of `apply`.
     pub(crate) steps: u64,
     pub(crate) agenda: Agenda<A::Command>,
     pub(crate) sessions: Sessions,
     pub(crate) addresses: BTreeMap<u64, ClientAddress>,
     pub(crate) app: A,
+}
+
+/// The last attempt to leave the current version of a schema.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct FailedMigration {
+    /// The number of all failed attempts at that.
+    pub(crate) attempts: u64,
+    /// A hash of its texts.
+    pub(crate) digest: u64,
+    pub(crate) why: String,
 }
 
 /// Calls the application `A`.
@@ -127,6 +142,12 @@ impl<A> Output<'_, A> {
         (self.feed, self.held) = (None, Some(Held::default()));
     }
 
+    /// The batch has begun with an attempt at a migration.
+    pub(crate) fn add_migration(&mut self, has_succeeded: bool) {
+        let changes = if has_succeeded { MIGRATED_DIGEST } else { FAILED_DIGEST };
+        self.digests.push(OutcomeDigest { command: None, changes, reply: 0 });
+    }
+
     fn begin_command(&mut self, command: Option<usize>) {
         self.command = command;
         applying(command);
@@ -146,7 +167,16 @@ impl<A> Output<'_, A> {
 impl<A: BackendTypes> Replica<A> {
     pub(crate) fn new(app: A) -> Self {
         let (agenda, sessions, addresses) = Default::default();
-        Self { version: 0, has_begun: false, steps: 0, agenda, sessions, addresses, app }
+        Self {
+            version: 0,
+            has_begun: false,
+            failed_migration: None,
+            steps: 0,
+            agenda,
+            sessions,
+            addresses,
+            app,
+        }
     }
 
     /// Applies a batch, or its first commands. After an error, the state may be half changed.

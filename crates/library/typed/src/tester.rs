@@ -76,7 +76,7 @@ impl<A: Backend> Tester<A> {
         let agreed = Versions { protocol: Version::NEWEST, machine: self.cluster.version };
         let entry = admit_own::<A>(&command)?.entry(agreed)?;
         drop(command);
-        let replies = self.apply(None, &[entry])?;
+        let replies = self.apply(BatchContext::default(), &[entry])?;
         reply_in(&value_in(&replies[0])?)
     }
 
@@ -92,10 +92,18 @@ impl<A: Backend> Tester<A> {
         self.tick(self.cluster.advanced.saturating_sub(self.cluster.ticked))
     }
 
-    /// Agrees on the version of this program, which runs the migrations of a database.
+    /// Runs the migrations of a database, and agrees on the version of this program. If a migration fails with
+    /// [`CallError::Failed`], the previous version continues.
     pub fn upgrade(&mut self) -> Result<(), CallError> {
+        let migrations = Typed::<A>::abilities().migrations;
+        let migration = migrations(&self.machine).and_then(|it| it.next.clone());
+        self.apply(BatchContext { migration, ..BatchContext::default() }, &[])?;
+        if let Some(why) = migrations(&self.machine).and_then(|it| it.failure.clone()) {
+            return Err(CallError::Failed(why));
+        }
+
         self.cluster.version = A::RULES.version;
-        self.apply(None, &[]).map(drop)
+        self.apply(BatchContext::default(), &[]).map(drop)
     }
 
     /// Starts the program `B` from a snapshot of this state, at the same agreed version. `B` may be this program, a newer one or
@@ -196,7 +204,10 @@ impl<A: Backend> Tester<A> {
         let state = self.machine.reader().state.read(|it| A::Store::initial_state(&it.app))?;
         let state = state.ok_or_else(|| failed("its `Default` cannot be stored", false))?;
         self.tick(Duration::ZERO)?;
-        self.apply(None, &[Entry::Begin { writer: self.cluster.version, state: &state }.encode()])?;
+        self.apply(
+            BatchContext::default(),
+            &[Entry::Begin { writer: self.cluster.version, state: &state }.encode()],
+        )?;
         Ok(())
     }
 
@@ -205,15 +216,15 @@ impl<A: Backend> Tester<A> {
         self.cluster.ticked += passed;
         let since_epoch = FIRST_DATE + self.cluster.ticked;
         let random = next_random(&mut { self.cluster.batches });
-        self.apply(Some(Tick { passed, since_epoch, random }), &[]).map(drop)
+        let tick = Some(Tick { passed, since_epoch, random });
+        self.apply(BatchContext { tick, ..BatchContext::default() }, &[]).map(drop)
     }
 
-    fn apply(&mut self, tick: Option<Tick>, entries: &[Bytes]) -> Result<Vec<Bytes>, CallError> {
+    fn apply(&mut self, context: BatchContext, entries: &[Bytes]) -> Result<Vec<Bytes>, CallError> {
         self.check()?;
         self.cluster.batches += 1;
         let Cluster { version, batches, .. } = self.cluster;
-        let context =
-            &BatchContext { version, tick, protocol: Version::NEWEST.0, ..BatchContext::default() };
+        let context = &BatchContext { version, protocol: Version::NEWEST.0, ..context };
         let through = AppliedPosition { term: 1, index: batches };
 
         let replies = self.machine.apply(&Batch { through, context, ..Batch::new(entries) });

@@ -1,13 +1,13 @@
 //! Upgrades of the schema.
 
 use crate::support::{
-    EDITED, FAILING, FIRST, MISSPELT, Member, Notes, REBUILT, WITH_TIME, WITH_TIMESTAMP, builder,
-    failure, fill, read, refusal, rows, run, start, steps,
+    EDITED, EVERYTHING, FAILING, FIRST, MISSPELT, Member, Notes, REBUILT, REFORMATTED, WITH_TIME,
+    WITH_TIMESTAMP, builder, failure, fill, read, refusal, rows, run, start, steps,
 };
-use driftless::Tester;
 use driftless::internal::{AdminError, Request, ask};
-use driftless_harness::{Cluster, eventually_async, skip_without_unix};
-use driftless_sqlite::Sqlite;
+use driftless::{CallError, NodeId, RequestError, Tester, UpgradeWait};
+use driftless_harness::{Cluster, TIMEOUT, eventually_async, skip_without_unix};
+use driftless_sqlite::{Context, Function, Result, Sql, SqlApp, Sqlite};
 
 #[tokio::test]
 async fn a_migration_runs_once_when_all_members_have_it() {
@@ -42,6 +42,25 @@ async fn a_migration_runs_once_when_all_members_have_it() {
     assert_eq!(read(&new[2], "SELECT count(*) FROM notes").await, "0");
 }
 
+async fn waits_for<const V: usize>(
+    member: &Member<V>,
+    is_it: fn(&UpgradeWait) -> bool,
+) -> UpgradeWait {
+    eventually_async("the upgrade waits", async || member.upgrade().waits_for.filter(is_it)).await
+}
+
+async fn failed_migration<const V: usize>(member: &Member<V>) -> (u64, String) {
+    match waits_for(member, |wait| matches!(wait, UpgradeWait::FailedMigration { .. })).await {
+        UpgradeWait::FailedMigration { attempts, why } => (attempts, why),
+        other => unreachable!("{other}"),
+    }
+}
+
+async fn until_migrated<const V: usize>(member: &Member<V>) {
+    let has_agreed = async || (member.versions().agreed.machine == 1).then_some(());
+    eventually_async("the members agree", has_agreed).await;
+}
+
 #[tokio::test]
 async fn a_failed_migration_changes_nothing_and_a_corrected_one_continues() {
     let cluster = Cluster::of(1);
@@ -56,17 +75,123 @@ async fn a_failed_migration_changes_nothing_and_a_corrected_one_continues() {
     );
     assert!(refusal::<EDITED>(builder(&cluster, 1)).contains("entry 0 of `SCHEMA` has changed"));
     assert!(refusal::<WITH_TIMESTAMP>(builder(&cluster, 1)).contains("non-deterministic"));
-    assert!(
-        failure::<WITH_TIME>(&start(&cluster, 1)).await.contains("cannot read the current time")
-    );
+
+    let member: Member<WITH_TIME> = start(&cluster, 1);
+    assert!(failed_migration(&member).await.1.contains("cannot read the current time"));
+    member.stop().await;
     for _ in 0..2 {
-        let why = failure::<FAILING>(&start(&cluster, 1)).await;
+        let member: Member<FAILING> = start(&cluster, 1);
+        assert_eq!(read(&member, "SELECT count(*) FROM numbers").await, numbers);
+        let (attempts, why) = failed_migration(&member).await;
         assert!(why.contains("entry 1 of `SCHEMA` has failed (UNIQUE constraint failed"), "{why}");
+        assert!(why.contains("in `CREATE UNIQUE INDEX one_each ON notes (author)`"), "{why}");
+        assert_eq!(attempts, 2, "a restart repeats no attempt");
+        member.stop().await;
     }
 
     let member: Member<REBUILT> = start(&cluster, 1);
+    until_migrated(&member).await;
     assert_eq!(read(&member, "SELECT count(*) FROM numbers").await, numbers);
     assert_eq!(read(&member, "SELECT count(key) FROM authors").await, "2");
+}
+
+/// Three members with rows on which the migration of `FAILING` fails. They are stopped.
+async fn filled_cluster() -> Cluster {
+    let cluster = Cluster::of(3);
+    let members: Vec<Member> = (1..=3).map(|id| start(&cluster, id)).collect();
+    fill(&members[0]).await;
+    stop_all(members).await;
+    cluster
+}
+
+async fn stop_all<const V: usize>(members: Vec<Member<V>>) {
+    for member in members {
+        member.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn the_previous_program_and_a_corrected_one_replay_a_failed_migration_as_it_was() {
+    let cluster = filled_cluster().await;
+    let failing: Vec<Member<FAILING>> = (1..=3).map(|id| start(&cluster, id)).collect();
+    for (id, member) in (1..).zip(&failing) {
+        failed_migration(member).await;
+        run(member, &format!("INSERT INTO authors (name) VALUES ('{id}')")).await.unwrap();
+    }
+    let everything = read(&failing[0], EVERYTHING).await;
+    stop_all(failing).await;
+
+    // Without its database, a member replays the whole log.
+    std::fs::remove_dir_all(cluster.data_dir(1).join("state")).unwrap();
+    let previous: Vec<Member> = (1..=3).map(|id| start(&cluster, id)).collect();
+    for member in &previous {
+        assert_eq!(read(member, EVERYTHING).await, everything);
+        assert_eq!(member.upgrade().waits_for, None);
+    }
+    stop_all(previous).await;
+
+    std::fs::remove_dir_all(cluster.data_dir(2).join("state")).unwrap();
+    let corrected: Vec<Member<REBUILT>> = (1..=3).map(|id| start(&cluster, id)).collect();
+    for member in &corrected {
+        until_migrated(member).await;
+        assert_eq!(read(member, "SELECT count(key) FROM authors").await, "5");
+        assert_eq!(member.watch_comparison().borrow().found_at, None);
+    }
+}
+
+#[tokio::test]
+async fn members_with_other_migrations_do_not_agree_but_another_layout_is_no_difference() {
+    let cluster = filled_cluster().await;
+    let first: Member<FAILING> = start(&cluster, 1);
+    let second: Member<REFORMATTED> = start(&cluster, 2);
+    let other: Member<REBUILT> = start(&cluster, 3);
+
+    let wait = waits_for(&first, |wait| matches!(wait, UpgradeWait::OtherMigrations(_))).await;
+    assert_eq!(wait, UpgradeWait::OtherMigrations(vec![NodeId(3)]));
+    assert_eq!(first.complete_upgrade().await, Err(RequestError::OtherMigrations(NodeId(3))));
+    run(&other, "INSERT INTO authors (name) VALUES ('meanwhile')").await.unwrap();
+    assert_eq!(other.read(|sql| sql.version()).await, Ok(0));
+
+    other.stop_gracefully(TIMEOUT).await;
+    let third: Member<FAILING> = start(&cluster, 3);
+    assert_eq!(failed_migration(&second).await.0, 1);
+    assert_eq!(second.complete_upgrade().await, Err(RequestError::MigrationFailed));
+
+    run(&third, "DELETE FROM likes; DELETE FROM notes").await.unwrap();
+    assert_eq!(second.complete_upgrade().await, Ok(()));
+    let schema = "SELECT sql FROM sqlite_schema WHERE name = 'one_each'";
+    assert_eq!(read(&first, schema).await, read(&second, schema).await);
+}
+
+#[test]
+fn the_functions_of_a_failed_migration_do_not_stay() {
+    struct Folding;
+
+    impl SqlApp for Folding {
+        type Command = String;
+        type Reply = ();
+
+        const SCHEMA: &[&str] =
+            &["CREATE TABLE names (name)", "CREATE UNIQUE INDEX once ON names (name)"];
+        const FUNCTIONS: &[Function] =
+            &[Function { name: "fold", arguments: 0, since: 1, call: |_| Ok(1.into()) }];
+
+        fn apply(sql: &Sql, statement: String, _: &mut Context<Self>) -> Result<()> {
+            Ok(sql.execute(&statement, []).map(drop)?)
+        }
+    }
+
+    let mut names = Tester::<Sqlite<Folding>>::at_version(0);
+    names.call("INSERT INTO names VALUES (1), (1)".into()).unwrap();
+    assert!(matches!(names.upgrade(), Err(CallError::Failed(_))));
+    let mut restarted = names.restart_as::<Sqlite<Folding>>().unwrap();
+
+    let error = names.call("INSERT INTO names VALUES (fold())".into()).unwrap_err();
+    assert!(error.to_string().contains("no such function"), "{error}");
+
+    restarted.call("DELETE FROM names".into()).unwrap();
+    restarted.upgrade().unwrap();
+    restarted.call("INSERT INTO names VALUES (fold())".into()).unwrap();
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! An application in SQLite under the faults of the simulator.
 
-use crate::support::{FIRST, Notes, REBUILT, Step, rows, steps};
+use crate::support::{FAILING, FIRST, Notes, REBUILT, Step, rows, steps};
 use driftless_sim::random::Random;
 use driftless_sim::simulate;
 use driftless_sqlite::Sqlite;
@@ -46,11 +46,27 @@ fn the_members_agree_through_an_upgrade() {
     run::<REBUILT>(4..8);
 }
 
+/// The migration fails if an author has two notes, which depends on the run.
+#[test]
+fn the_members_agree_through_a_migration_that_may_fail() {
+    run::<FAILING>(8..12);
+}
+
 /// `DRIFTLESS_TEST_SEEDS=FIRST..UNTIL` chooses other seeds.
+fn chosen_seeds(usual: &str) -> Range<u64> {
+    let chosen = std::env::var("DRIFTLESS_TEST_SEEDS").unwrap_or(usual.into());
+    let (first, until) = chosen.split_once("..").unwrap();
+    first.parse().unwrap()..until.parse().unwrap()
+}
+
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn the_members_agree_in_many_runs() {
-    let chosen = std::env::var("DRIFTLESS_TEST_SEEDS").unwrap_or("100..200".into());
-    let (first, until) = chosen.split_once("..").unwrap();
-    run::<REBUILT>(first.parse().unwrap()..until.parse().unwrap());
+    run::<REBUILT>(chosen_seeds("100..200"));
+}
+
+#[test]
+#[ignore = "long: .ci/run runs it"]
+fn the_members_agree_in_many_runs_whose_migration_may_fail() {
+    run::<FAILING>(chosen_seeds("200..250"));
 }

@@ -37,8 +37,10 @@ pub(crate) const WITH_TIMESTAMP: usize = 5;
 pub(crate) const WITH_TIME: usize = 6;
 pub(crate) const STALE_INDEX: usize = 7;
 pub(crate) const VIRTUAL_COLUMN: usize = 8;
+/// The migration of `FAILING` in another layout.
+pub(crate) const REFORMATTED: usize = 9;
 
-const SCHEMAS: [&[&str]; 9] = [
+const SCHEMAS: [&[&str]; 10] = [
     &[SCHEMA],
     &[
         SCHEMA,
@@ -70,6 +72,10 @@ const SCHEMAS: [&[&str]; 9] = [
     &[
         SCHEMA,
         "INSERT INTO numbers VALUES (1, 'no JSON'); ALTER TABLE numbers ADD COLUMN title AS (padding ->> 'title')",
+    ],
+    &[
+        SCHEMA,
+        "DELETE FROM numbers;\r\n-- One note for each author.\r\nCREATE UNIQUE INDEX one_each ON notes(author)",
     ],
 ];
 

@@ -182,7 +182,7 @@ fn membership_frames() -> Vec<PeerFrame> {
     let first = Position::new(3, 7);
     frames.extend(given.map(|given| PeerFrame::GiveEntries { first, given }));
     frames.extend(leader_request_frames());
-    frames.extend(outcome_frames());
+    frames.extend(frames_of_protocol_5());
     frames.extend(answers.map(|answer| PeerFrame::ChangeAnswer { request: 7, answer }));
     frames
 }
@@ -201,7 +201,7 @@ fn leader_request_frames() -> [PeerFrame; 2] {
     [PeerFrame::LeaderRequests { requests }, PeerFrame::LeaderReplies { replies }]
 }
 
-fn outcome_frames() -> [PeerFrame; 2] {
+fn frames_of_protocol_5() -> [PeerFrame; 4] {
     let hash = crate::OutcomeHash { at: Index(9), changes: 1, replies: u64::MAX, program: Some(2) };
     let outcomes = Outcomes {
         own: Some(hash),
@@ -209,7 +209,12 @@ fn outcome_frames() -> [PeerFrame; 2] {
         has_callers: true,
         ..Outcomes::default()
     };
-    [outcomes, Outcomes { contradicts: true, ..Outcomes::default() }].map(PeerFrame::Outcomes)
+    [
+        PeerFrame::Outcomes(outcomes),
+        PeerFrame::Outcomes(Outcomes { contradicts: true, ..Outcomes::default() }),
+        PeerFrame::Migrations(7),
+        PeerFrame::CompleteUpgrade,
+    ]
 }
 
 fn joined(frame: &PeerFrame) -> Vec<u8> {

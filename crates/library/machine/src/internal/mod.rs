@@ -10,6 +10,7 @@ use crate::batch::{AppliedPosition, Batch};
 use bytes::Bytes;
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// A longer reply is not stored for retries. A retry then learns only that its command was applied.
@@ -51,6 +52,11 @@ pub struct Abilities<M: StateMachine> {
     pub check_database: fn(&Path) -> io::Result<()>,
     /// The content of an export, if it is not that of a snapshot. This may take long.
     pub export: fn(&M::Reader) -> io::Result<Option<ExportedState>>,
+
+    /// A hash of all migrations of this program, if a new version needs a migration, which can fail.
+    pub digest_of_migrations: fn(&M) -> Option<u64>,
+    /// The migrations of the current state of such a machine, once it has begun. The `Arc` stays the same until they change.
+    pub migrations: fn(&M) -> Option<Arc<Migrations>>,
     /// Runs the migrations that this program has beyond the agreed version, on a copy of the state. This may take long.
     pub try_migrations: fn(&M::Reader) -> io::Result<Trial>,
 
@@ -82,6 +88,8 @@ impl<M: StateMachine> Default for Abilities<M> {
                 Err(io::Error::other("this state machine does not keep its state in SQLite"))
             },
             export: |_| Ok(None),
+            digest_of_migrations: |_| None,
+            migrations: |_| None,
             try_migrations: |_| Ok(Trial::default()),
             metrics: |_| Vec::new(),
             warning: |_| None,
@@ -121,6 +129,19 @@ pub struct ExportedState {
     pub position: AppliedPosition,
     /// The bytes for [`StateMachine::restore`].
     pub content: std::fs::File,
+}
+
+/// See [`Abilities::migrations`].
+#[derive(Debug, Default)]
+pub struct Migrations {
+    /// The version to which the state is migrated. The members agree on it afterwards.
+    pub version: u32,
+    /// The number of attempts to leave that version that have failed.
+    pub failed_attempts: u64,
+    /// Why the last of them has failed, if it had the migrations of this program.
+    pub failure: Option<String>,
+    /// The next attempt, for the log, if this program is newer than the state. A repeated attempt has no effect.
+    pub next: Option<Bytes>,
 }
 
 /// See [`Abilities::try_migrations`].

@@ -7,6 +7,7 @@ mod batch_ticks;
 pub(crate) mod handlers;
 pub(crate) mod history;
 pub(crate) mod job;
+pub(crate) mod migration_entry;
 pub(crate) mod owner;
 pub(crate) mod portable;
 pub(crate) mod replay;
@@ -19,6 +20,7 @@ use crate::apply::applied_members::AppliedMembers;
 use crate::apply::batch_ticks::BatchTicks;
 use crate::apply::history::{History, OutcomeEntry, Restart};
 use crate::apply::job::{ApplyJob, BatchEntries, PendingSidecar};
+use crate::apply::migration_entry::migration_in;
 use crate::apply::sessions::{Admission, AdmittedCommand, Sessions};
 use crate::apply::tally::ComparisonEntry;
 use crate::envelope::{Envelope, OpenSession, SessionId};
@@ -60,6 +62,8 @@ pub(crate) struct Applier {
     pub(crate) program: Option<u32>,
     /// Whether the prepared batch discards the unconfirmed outcomes before it.
     discards_outcomes: bool,
+    /// The attempt at a migration with which the prepared batch begins.
+    migration: Option<Bytes>,
 }
 
 /// The part of a batch that has no replies yet.
@@ -112,6 +116,7 @@ impl Applier {
             owner: None,
             program: None,
             discards_outcomes: false,
+            migration: None,
             target: applied.index,
             outstanding: None,
             ticks: BatchTicks::default(),
@@ -141,6 +146,16 @@ impl Applier {
     /// Whether the state machine is applying a batch.
     pub(crate) fn is_busy(&self) -> bool {
         self.outstanding.is_some()
+    }
+
+    /// Whether the current batch begins with a migration.
+    pub(crate) fn is_migrating(&self) -> bool {
+        self.is_busy() && self.migration.is_some()
+    }
+
+    /// Whether the prepared batch, which has these commands, has any input for the state machine.
+    pub(crate) fn changes_state(&self, commands: &[Bytes]) -> bool {
+        !commands.is_empty() || !self.ticks.is_empty() || self.migration.is_some()
     }
 
     /// The entries of the current batch.
@@ -245,6 +260,7 @@ impl Applier {
             reply_bytes_max,
             awaited: Some(awaited.map(|(number, _)| number).collect()),
             discards_outcomes: self.discards_outcomes,
+            migration: self.migration.clone(),
         };
 
         let sidecar = PendingSidecar {
@@ -270,6 +286,8 @@ impl Applier {
         else {
             return Ok(None);
         };
+
+        self.migration = None;
 
         // Only the limit of the replies may end a batch early. Its rest then becomes the outstanding batch.
         if commands.len() != replies.len() {
@@ -349,6 +367,7 @@ impl Applier {
             if prepared.entries == 0 {
                 self.ticks.begin(tick);
                 prepared.outcome_entry = OutcomeEntry::of(entry);
+                self.migration = migration_in(entry);
             } else if let Some(tick) = tick {
                 // A caller does not wait for commands that have arrived later than its own.
                 if has_own_command || !self.ticks.has_room() {
@@ -434,18 +453,20 @@ impl Applier {
             let index = self.applied.index.next();
             self.history_mut().apply(index, entry, program);
         }
-        let has_work = !prepared.commands.is_empty() || !self.ticks.is_empty();
-        if has_work && self.members.agreed().protocol >= Version::RELEASE_0_3 {
+        if self.changes_state(&prepared.commands)
+            && self.members.agreed().protocol >= Version::RELEASE_0_3
+        {
             self.history_mut().use_program(program);
         }
     }
 }
 
-/// An entry that opens or ends sessions must begin a batch: see `sessions.rs`. So must an agreement on versions,
+/// An entry that opens or ends sessions must begin a batch: see `sessions.rs`. So must an agreement on versions or a migration,
 /// because the state machine uses one version for all commands of a batch. An entry about the outcomes needs all earlier ones.
 fn begins_batch(entry: &Entry) -> bool {
     matches!(entry.kind, EntryKind::Session | EntryKind::Membership | EntryKind::Versions)
         || OutcomeEntry::of(entry).is_some()
+        || migration_in(entry).is_some()
 }
 
 /// Applies an entry about members, addresses or versions. Returns whether it has changed anything.

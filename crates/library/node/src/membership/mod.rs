@@ -6,6 +6,7 @@ mod confirmation;
 mod disk_probes;
 pub(crate) mod handlers;
 pub(crate) mod leadership_transfers;
+pub(crate) mod migration;
 pub(crate) mod obstacle;
 mod probation;
 pub(crate) mod versions;

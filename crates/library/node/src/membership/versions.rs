@@ -9,14 +9,17 @@
 //! A program that lacks an agreed version stops at that entry, so its state does not diverge. The other
 //! members refuse it, with the reason.
 //!
-//! With the option `holds_upgrades`, the leader writes that entry only for the operator.
+//! With the option `holds_upgrades`, the leader writes that entry only for the operator. A state machine with migrations
+//! runs them first (`migration.rs`).
 //!
 //! A new cluster agrees on the protocol before its first command, among the initial members that have started
 //! (`membership/handlers/bootstrap.rs`).
 
 use crate::membership::ChangeContext;
+use crate::membership::migration::{Migrator, OutcomeProgress};
 use crate::port::{Action, Report, StopReason};
 use crate::retry::HOUSEKEEPING_US;
+use bytes::Bytes;
 use driftless_codec::{Version, Versions};
 use driftless_raft::{Index, NodeId, Role, Time};
 
@@ -29,6 +32,9 @@ pub(crate) struct VersionAgreement {
     supported: Versions,
     /// Whether this member leaves the agreement to the operator.
     pub(crate) is_held: bool,
+    /// Whether the operator has just asked this leader for the next step of the upgrade.
+    is_requested: bool,
+    pub(crate) migrator: Migrator,
     /// Whether a newer agreement may be possible: a peer has announced its versions, or the
     /// leader or the members have changed.
     due: bool,
@@ -39,12 +45,21 @@ pub(crate) struct VersionAgreement {
     committed_at_start: Index,
 }
 
+/// The next entry of an upgrade.
+#[derive(Debug)]
+pub(crate) enum UpgradeStep {
+    Agree(Versions),
+    Migrate(Bytes),
+}
+
 impl VersionAgreement {
     /// For a member whose state machine has only one version.
     pub(crate) fn new(committed_at_start: Index) -> Self {
         Self {
             supported: Versions { protocol: Version::NEWEST, machine: 0 },
             is_held: false,
+            is_requested: false,
+            migrator: Migrator::default(),
             due: true,
             retry_at: Time(0),
             reported: Versions::default(),
@@ -62,6 +77,18 @@ impl VersionAgreement {
         self.due = true;
     }
 
+    /// A step of the upgrade has been applied, so the next one need not wait.
+    pub(crate) fn has_advanced(&mut self) {
+        self.due = true;
+        self.retry_at = Time(0);
+    }
+
+    /// The operator asks for the next step. The request ends with the next decision, so it never outlasts a rollback.
+    pub(crate) fn request(&mut self) {
+        self.due = true;
+        self.is_requested = true;
+    }
+
     pub(crate) fn supported(&self) -> Versions {
         self.supported
     }
@@ -70,22 +97,24 @@ impl VersionAgreement {
         self.supported.machine = version;
     }
 
-    /// Reports a new agreement. As leader, also returns the versions that all members support,
-    /// if they are newer and must be proposed.
+    /// Reports a new agreement. As leader, also returns the entry that must be proposed next.
     pub(crate) fn advance(
         &mut self,
         context: ChangeContext<'_>,
+        outcomes: OutcomeProgress,
         actions: &mut Vec<Action>,
-    ) -> Option<Versions> {
+    ) -> Option<UpgradeStep> {
         let ChangeContext { now, raft, applier, .. } = context;
         let agreed = applier.members().agreed();
         if self.reported != agreed {
             self.reported = agreed;
+            self.retry_at = Time(0);
             if applier.applied().index > self.committed_at_start {
                 actions.push(Action::Report(Report::Agreed(agreed)));
             }
         }
-        if !self.due || self.is_held || raft.role() != Role::Leader {
+        let is_requested = std::mem::take(&mut self.is_requested);
+        if !self.due || raft.role() != Role::Leader {
             self.due = false;
             return None;
         }
@@ -96,15 +125,54 @@ impl VersionAgreement {
             return None;
         }
         let common = self.supported_by_all(context).unwrap_or_default().max(agreed);
-        self.due = common != agreed;
+
+        let migrated = Versions { machine: self.migrator.version(), ..agreed };
+        let step = if self.migrates_first(agreed) && migrated.machine > agreed.machine {
+            if common.covers(migrated) && !self.migrator.is_confirmed(outcomes) {
+                return None;
+            }
+            common.covers(migrated).then_some(UpgradeStep::Agree(migrated))
+        } else if self.is_held && !is_requested {
+            None
+        } else {
+            self.first_step(context, common, is_requested)
+        };
+
+        self.due = step.is_some();
         if self.due {
             self.retry_at = now.after(PROPOSE_RETRY_US);
         }
-        self.due.then_some(common)
+        step
+    }
+
+    /// The step that begins the upgrade to the versions `common`, if they are newer.
+    fn first_step(
+        &self,
+        context: ChangeContext<'_>,
+        common: Versions,
+        is_requested: bool,
+    ) -> Option<UpgradeStep> {
+        let agreed = context.applier.members().agreed();
+        if common == agreed {
+            None
+        } else if !self.migrates_first(common) {
+            Some(UpgradeStep::Agree(common))
+        } else if common.protocol > agreed.protocol {
+            Some(UpgradeStep::Agree(Versions { protocol: common.protocol, ..agreed }))
+        } else {
+            let mut others = self.of_members(context).filter(|(id, _)| *id != context.raft.id());
+            let is_shared = others.all(|(id, _)| self.migrator.is_shared_by(id) == Some(true));
+            self.migrator.next_attempt(is_requested).filter(|_| is_shared).map(UpgradeStep::Migrate)
+        }
+    }
+
+    /// Before protocol 5, each member runs its own migration at the agreement.
+    fn migrates_first(&self, versions: Versions) -> bool {
+        self.migrator.digest.is_some() && versions.protocol >= Version::RELEASE_0_3
     }
 
     /// The newest versions that every member supports. `None` if a member is not connected.
-    pub(crate) fn supported_by_all(&self, context: ChangeContext<'_>) -> Option<Versions> {
+    fn supported_by_all(&self, context: ChangeContext<'_>) -> Option<Versions> {
         let older = |common: Versions, (_, versions): (_, Option<_>)| Some(common.min(versions?));
         self.of_members(context).try_fold(self.supported, older)
     }

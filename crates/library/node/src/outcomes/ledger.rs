@@ -240,7 +240,7 @@ impl Ledger {
     }
 
     /// The outcomes up to this entry are confirmed.
-    pub(super) fn confirmed_through(&self) -> Index {
+    pub(crate) fn confirmed_through(&self) -> Index {
         self.confirmed.map_or(Index(0), |hash| hash.at)
     }
 

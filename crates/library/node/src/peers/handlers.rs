@@ -9,7 +9,7 @@ use crate::port::{Action, FrameFault, LinkId, SnapshotChunk, StopReason};
 use crate::snapshots::{ChunkAck, ChunkSender};
 use bytes::Bytes;
 use driftless_codec::frame::{ForwardRefusal, Setup};
-use driftless_codec::{Entry, EntryKind, Fitness, PeerAddress, PeerFrame, Versions};
+use driftless_codec::{Entry, EntryKind, Fitness, PeerAddress, PeerFrame};
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Input, Message, Moment, NodeId, Role, Term, Zone};
 
@@ -75,10 +75,7 @@ impl Node {
             Err(other) => other,
         };
         match other {
-            PeerFrame::Forward { mut entries } => {
-                entries.retain(|(kind, payload)| {
-                    *kind != EntryKind::Versions || self.may_agree_on(moment.now, payload)
-                });
+            PeerFrame::Forward { entries } => {
                 if !entries.iter().all(|(kind, payload)| may_forward(peer, *kind, payload)) {
                     let change = self.peers.close(link, FrameFault::OutOfTurn, actions);
                     self.links_changed(moment, change, actions);
@@ -155,6 +152,8 @@ impl Node {
             PeerFrame::Disputed => self.comparer.disputed_copy.announce(),
             PeerFrame::DiskFull => self.storage.space.peer_is_full(moment.now, peer),
             PeerFrame::Fitness(fitness) => self.set_fitness_of(peer, fitness),
+            PeerFrame::Migrations(digest) => self.on_migrations(peer, digest, actions),
+            PeerFrame::CompleteUpgrade => self.changes.versions.request(),
             PeerFrame::Bootstrap(id) => self.peers.note_offered_bootstrap(peer, id),
             PeerFrame::Ping(number) => {
                 self.peers.send(peer, &PeerFrame::Pong(number), actions);
@@ -272,6 +271,8 @@ impl Node {
             LinkChange::Called(peer) => {
                 self.set_fitness_of(peer, Fitness::default());
                 self.outcomes.forget(peer);
+                self.changes.versions.migrator.set_digest_of(peer, None);
+                self.announce_migrations(peer, actions);
                 self.peers.mark_due();
                 if self.raft.leader() == Some(peer) {
                     // Replies may have been lost with the previous link.
@@ -295,6 +296,7 @@ impl Node {
                     self.peers.offer_bootstrap(peer, actions);
                 }
                 self.repeat_fitness(peer, actions);
+                self.announce_migrations(peer, actions);
                 self.outcomes.announcer.repeat(peer);
                 self.report_connected(moment, peer, actions);
                 self.storage.repair.request_now(moment.now);
@@ -303,6 +305,7 @@ impl Node {
                 }
             }
             LinkChange::Lost(peer) => {
+                self.changes.versions.migrator.set_digest_of(peer, None);
                 if self.peers.mark_lost(peer) {
                     actions.push(Action::ReachedChanged);
                 }
@@ -332,13 +335,14 @@ fn is_allowed_during_repair(frame: &PeerFrame) -> bool {
             | PeerFrame::HelloReply(_)
             | PeerFrame::Fitness(_)
             | PeerFrame::Outcomes(_)
+            | PeerFrame::Migrations(_)
             | PeerFrame::Ping(_)
             | PeerFrame::Pong(_)
     )
 }
 
 /// Whether a peer may forward this entry: a command, the request for a session of its own, the
-/// address of a member, its step in a comparison, or the operator's agreement on versions.
+/// address of a member, or its step in a comparison.
 fn may_forward(peer: NodeId, kind: EntryKind, payload: &Bytes) -> bool {
     match kind {
         EntryKind::Noop => ComparisonEntry::decode(payload).is_some_and(|entry| match entry {
@@ -347,8 +351,10 @@ fn may_forward(peer: NodeId, kind: EntryKind, payload: &Bytes) -> bool {
                 member == peer
             }
         }),
-        EntryKind::Membership | EntryKind::Founders | EntryKind::Placeholder => false,
-        EntryKind::Versions => Versions::decode(payload).is_ok(),
+        EntryKind::Membership
+        | EntryKind::Founders
+        | EntryKind::Placeholder
+        | EntryKind::Versions => false,
         EntryKind::PeerAddress => PeerAddress::decode(payload).is_ok(),
         EntryKind::Command => payload.len() >= ENVELOPE_BYTES,
         EntryKind::Session => OpenSession::decode(payload).is_ok_and(|open| open.node == peer),

@@ -74,8 +74,8 @@ pub enum ClientRequest {
         /// The request is answered by this time at the latest.
         deadline: Time,
     },
-    /// Propose the newest versions that all members support, although the upgrade is held. It is answered at once, and the
-    /// proposal may be lost.
+    /// Take the next step of an upgrade, although it is held or its migration has failed. The request is answered at once, and
+    /// may be lost on its way to the leader.
     CompleteUpgrade {
         /// Identifies the request in the answer.
         token: RequestToken,
@@ -239,6 +239,14 @@ pub enum RequestError {
     /// The upgrade was not completed, because this member has an older program or is not connected.
     #[error("member {0} does not run the newest program: upgrade and start it, or remove it")]
     NotUpgraded(NodeId),
+    /// The upgrade was not completed, because this member has other migrations for the same version.
+    #[error(
+        "member {0} has other migrations for the new version: give all members the same program"
+    )]
+    OtherMigrations(NodeId),
+    /// The upgrade was not completed, and the previous version still serves. [`Upgrade::waits_for`](crate::Upgrade::waits_for) has the cause.
+    #[error("the migration has failed, and has changed nothing")]
+    MigrationFailed,
     /// The state machine is typed, and takes no bytes. Nothing was done.
     #[error("a typed state machine takes no bytes: use `call` instead of `propose`")]
     NotTyped,

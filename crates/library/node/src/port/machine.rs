@@ -1,11 +1,12 @@
 //! A state machine as the node and its environments use it: without its type, and with results that are complete.
 
 use bytes::Bytes;
-use driftless_machine::internal::{CheckpointFiles, Replies, UnconfirmedState};
+use driftless_machine::internal::{CheckpointFiles, Migrations, Replies, UnconfirmedState};
 use driftless_machine::{Batch, Durable, Failure, RestoreError, Snapshot, StateMachine, SyncJob};
 use std::any::Any;
 use std::io::Read;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// Any [`StateMachine`]. That trait describes the methods of the same names.
@@ -44,6 +45,7 @@ pub struct Profile {
     pub hashes_changes: bool,
     pub needs_verified_snapshot: bool,
     pub may_repeat_sync: bool,
+    pub digest_of_migrations: Option<u64>,
 }
 
 /// The properties of the current state. Each job that changes the state returns them.
@@ -55,6 +57,7 @@ pub struct Condition {
     pub snapshot_bytes: u64,
     pub initial_command: Option<Bytes>,
     pub unconfirmed_state: Option<Box<dyn UnconfirmedState>>,
+    pub migrations: Option<Arc<Migrations>>,
     pub failure: Option<Failure>,
 }
 
@@ -72,6 +75,7 @@ impl<M: StateMachine> Machine for M {
             hashes_changes: abilities.hashes_changes,
             needs_verified_snapshot: abilities.needs_verified_snapshot,
             may_repeat_sync: abilities.may_repeat_sync,
+            digest_of_migrations: (abilities.digest_of_migrations)(self),
         }
     }
 
@@ -82,6 +86,7 @@ impl<M: StateMachine> Machine for M {
             snapshot_bytes: self.snapshot_bytes(),
             initial_command: (M::abilities().initial_command)(self),
             unconfirmed_state: (M::abilities().unconfirmed_state)(self),
+            migrations: (M::abilities().migrations)(self),
             failure: self.failure(),
         }
     }

@@ -175,6 +175,8 @@ pub enum Action {
     MembersChanged,
     /// Notify watchers that [`Node::reached`](crate::Node::reached) has changed.
     ReachedChanged,
+    /// [`Node::upgrade`](crate::Node::upgrade) may have changed, although the members and the links have not.
+    UpgradeChanged,
     /// Log a message for operators.
     Report(Report),
     /// Stop this node, because it could break a promise otherwise, or has nothing left to do.

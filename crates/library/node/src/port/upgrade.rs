@@ -13,51 +13,56 @@ pub struct Upgrade {
     pub agreed: Versions,
     /// The newest versions that each member supports; `None` while it is not connected.
     pub members: BTreeMap<NodeId, Option<Versions>>,
-    /// Whether this member, as leader, would wait for the operator before it agrees on newer versions.
-    pub is_held: bool,
+    /// `None` if no connected member supports more than the agreed versions.
+    pub waits_for: Option<UpgradeWait>,
 }
 
 /// The reason why the members have not agreed on the newest program among them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UpgradeWait {
-    /// These members have an older program, or are not connected.
+    /// These members have an older program, or are not connected. With the other variants, all members have the newest version.
     Members(Vec<NodeId>),
-    /// All members have that program, and the upgrade is held.
+    /// These members have other migrations for that version than this member.
+    OtherMigrations(Vec<NodeId>),
+    /// The upgrade is held.
     Operator,
-    /// All members have that program, and the leader will agree on it.
+    /// The migration is running on this member.
+    Migration,
+    /// The migration has failed, and the previous version serves.
+    FailedMigration {
+        /// The number of failed attempts to leave that version.
+        attempts: u64,
+        /// The statement and the cause.
+        why: String,
+    },
+    /// The leader will take the next step.
     Leader,
-}
-
-impl Upgrade {
-    /// `None` if no connected member supports more than the agreed versions.
-    pub fn waits_for(&self) -> Option<UpgradeWait> {
-        let newest = self.members.values().flatten().copied().fold(self.agreed, Versions::max);
-        if newest == self.agreed {
-            return None;
-        }
-
-        let older = self.members.iter().filter(|(_, versions)| **versions != Some(newest));
-        let older = Vec::from_iter(older.map(|(id, _)| *id));
-        Some(if !older.is_empty() {
-            UpgradeWait::Members(older)
-        } else if self.is_held {
-            UpgradeWait::Operator
-        } else {
-            UpgradeWait::Leader
-        })
-    }
 }
 
 impl fmt::Display for UpgradeWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = |ids: &[NodeId]| {
+            let plural = if ids.len() > 1 { "s" } else { "" };
+            format!(
+                "member{plural} {}",
+                Vec::from_iter(ids.iter().map(NodeId::to_string)).join(", ")
+            )
+        };
         match self {
-            Self::Members(ids) => {
-                let names = Vec::from_iter(ids.iter().map(NodeId::to_string)).join(", ");
-                let plural = if ids.len() > 1 { "s" } else { "" };
-                write!(f, "waits for member{plural} {names} to run the newest program")
-            }
+            Self::Members(ids) => write!(f, "waits for {} to run the newest program", names(ids)),
+            Self::OtherMigrations(ids) => write!(
+                f,
+                "waits for one program on all members: the migrations of {} differ from those of this member",
+                names(ids)
+            ),
             Self::Operator => f.write_str("waits for `driftless app complete-upgrade`"),
+            Self::Migration => f.write_str("waits for the migration, which is running"),
+            Self::FailedMigration { why, .. } => write!(
+                f,
+                "has stopped, because {why}. The previous version serves: start the previous program or a \
+                 corrected one, or correct the data and run `driftless app complete-upgrade`"
+            ),
             Self::Leader => f.write_str("waits for the leader"),
         }
     }

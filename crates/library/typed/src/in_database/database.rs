@@ -3,7 +3,7 @@
 use crate::backend::TestDisk;
 use crate::backend_types::{BackendTypes, Outcome};
 use crate::context::Context;
-use crate::failures::MemberError;
+use crate::failures::{CommandError, MemberError};
 use driftless_machine::Snapshot;
 use driftless_machine::internal::Trial;
 use std::fs::File;
@@ -53,6 +53,12 @@ pub trait Database: BackendTypes {
     /// The disk of a member in a simulation.
     type TestDisk: TestDisk<Self>;
 
+    /// For each version, the text that creates its schema from that of the previous version.
+    const MIGRATIONS: &[&str];
+
+    /// A hash of such texts, apart from their layout.
+    fn digest_of(texts: &[&str]) -> u64;
+
     /// A value without files. Its reads fail.
     fn closed() -> Self;
 
@@ -68,14 +74,21 @@ pub trait Database: BackendTypes {
     /// Visits the rows of the library, ordered by their keys.
     fn rows(&self, visit: &mut VisitRow<'_>) -> Result<(), MemberError>;
 
-    /// Whether the first migration has run.
-    fn has_schema(&self) -> bool;
+    /// `None` until the first migration has run.
+    fn schema_version(&self) -> Option<u32>;
 
     /// Begins the transaction of a batch.
     fn begin(&mut self, behaviour: Behaviour) -> Result<(), MemberError>;
 
     /// Runs the migrations up to `version` that have not run yet.
     fn migrate(&mut self, version: u32, conditions: Conditions) -> Result<(), MemberError>;
+
+    /// Runs these migrations for the next versions, or none of them if one fails as it does on all members.
+    fn attempt_migrations(
+        &mut self,
+        texts: &[&str],
+        conditions: Conditions,
+    ) -> Result<Result<(), CommandError>, MemberError>;
 
     /// Whether the command with this reply has failed, although `apply` has returned no error.
     fn is_failure(reply: &Self::Reply) -> bool;

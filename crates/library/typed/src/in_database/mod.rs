@@ -4,6 +4,7 @@
 //! commands, these changes and the position.
 
 pub(crate) mod database;
+mod migrations;
 mod stored_rows;
 
 use crate::agenda::Agenda;
@@ -18,7 +19,7 @@ use crate::state::State;
 use crate::stored::needs_newer_program;
 use database::{Behaviour, Conditions, Database, Syncer};
 use driftless_machine::Batch;
-use driftless_machine::internal::{ExportedState, Trial};
+use driftless_machine::internal::{ExportedState, Migrations, Trial};
 use driftless_machine::{Durable, Failure, Snapshot, SyncJob};
 use driftless_node::codec::Version;
 use std::io::{self, Read};
@@ -130,6 +131,14 @@ impl<A: Database> Store<A> for InDatabase<A> {
         }))
     }
 
+    fn digest_of_migrations(newest: u32) -> Option<u64> {
+        Some(A::digest_of(&A::MIGRATIONS[..=newest as usize]))
+    }
+
+    fn update_migrations(replica: &Replica<A>, newest: u32, known: &mut Option<Arc<Migrations>>) {
+        migrations::update(replica, newest, known);
+    }
+
     fn try_migrations(state: &State<A>) -> Result<Trial, MemberError> {
         let job = state.read(|replica| replica.app.try_migrations(migration_conditions(replica)));
         job.map_err(|error| error.to_string())??()
@@ -226,7 +235,10 @@ fn apply_once<A: Database>(
     };
     replica.app.begin(behaviour).map_err(of_batch)?;
 
-    // An agreement begins a batch, so all members migrate at the same entry.
+    if let Some(attempt) = &batch.context.migration {
+        migrations::attempt(replica, attempt, output).map_err(of_batch)?;
+    }
+    // Before protocol 5, the members migrate at their agreement, which begins a batch.
     replica.version = replica.version.max(batch.context.version);
     if replica.has_begun {
         migrate(replica).map_err(of_batch)?;

@@ -5,7 +5,7 @@ use crate::agenda::{Agenda, Clock};
 use crate::encoding::{decode_strictly, encode, encode_checked};
 use crate::entry::{ClientAddress, FORMAT};
 use crate::failures::MemberError;
-use crate::replica::Replica;
+use crate::replica::{FailedMigration, Replica};
 use crate::rows::Key;
 use crate::sessions::{Counters, Sessions};
 use crate::stored::{Stored, decode, foreign};
@@ -21,6 +21,9 @@ struct Head {
     clock: Clock,
     sessions: Counters,
     addresses: BTreeMap<u64, ClientAddress>,
+    /// Since protocol 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    failed_migration: Option<FailedMigration>,
 }
 
 /// How far a database has applied the log.
@@ -37,7 +40,8 @@ pub(super) fn save<A: Database>(
     replica: &mut Replica<A>,
     durable: &Durable,
 ) -> Result<(), MemberError> {
-    let Replica { version, steps, agenda, sessions, addresses, app, .. } = replica;
+    let Replica { version, steps, agenda, sessions, addresses, failed_migration, app, .. } =
+        replica;
     let put = &mut |key: Key, value: Option<&[u8]>| app.put(&key.encode(), value);
     sessions.put_changes(put)?;
     agenda.put_changes(encode_timer::<A>, put)?;
@@ -48,6 +52,7 @@ pub(super) fn save<A: Database>(
         clock: agenda.clock(),
         sessions: sessions.counters(),
         addresses: addresses.clone(),
+        failed_migration: failed_migration.clone(),
     };
     let mut value = vec![FORMAT];
     encode(&head, &mut value)?;
@@ -81,8 +86,11 @@ pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, Me
     let (mut agenda, mut sessions) =
         (Agenda::in_rows(head.clock), Sessions::in_rows(&head.sessions));
     let mut has_head = false;
-    let mut progress =
-        if replica.app.has_schema() { Progress::Unknown } else { Progress::At(Durable::default()) };
+    let mut progress = if replica.app.schema_version().is_some() {
+        Progress::Unknown
+    } else {
+        Progress::At(Durable::default())
+    };
     let damaged = || {
         replica.app.mark_as_damaged();
         MemberError::from(
@@ -118,7 +126,8 @@ pub(super) fn load<A: Database>(replica: &mut Replica<A>) -> Result<Progress, Me
     })?;
 
     (replica.version, replica.has_begun, replica.steps) =
-        (head.version, replica.app.has_schema(), head.steps);
+        (head.version, replica.app.schema_version().is_some(), head.steps);
     (replica.agenda, replica.sessions, replica.addresses) = (agenda, sessions, head.addresses);
+    replica.failed_migration = head.failed_migration;
     Ok(progress)
 }

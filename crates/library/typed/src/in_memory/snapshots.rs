@@ -21,7 +21,14 @@ impl<A: App> Replica<A> {
         A::Command: Clone,
     {
         let (agenda, sessions) = (self.agenda.clone(), self.sessions.clone());
-        Self { agenda, sessions, addresses: self.addresses.clone(), app: self.app.clone(), ..*self }
+        Self {
+            agenda,
+            sessions,
+            addresses: self.addresses.clone(),
+            app: self.app.clone(),
+            failed_migration: None,
+            ..*self
+        }
     }
 
     /// The part that all members of one version have in common. The replies in the sessions may come

@@ -267,6 +267,8 @@ fn letter(frame: PeerFrame) -> Option<Letter> {
         PeerFrame::GiveEntries { .. } => "entries for a repair".to_owned(),
         PeerFrame::AskSnapshot { .. } => "a request for a snapshot".to_owned(),
         PeerFrame::LeaderRequests { .. } => "a request to the leader's application".to_owned(),
+        PeerFrame::Migrations(_) => "the hash of its migrations".to_owned(),
+        PeerFrame::CompleteUpgrade => "the request to complete the upgrade".to_owned(),
         PeerFrame::Outcomes(_) => "the hash of its outcomes".to_owned(),
         PeerFrame::LeaderReplies { .. } => "a reply of the leader's application".to_owned(),
         PeerFrame::ApplyProbe(_) => "a check of which entries are applied".to_owned(),

@@ -14,6 +14,7 @@ impl Node {
 
         let profile = machine.profile();
         self.changes.versions.set_machine_version(profile.newest_version);
+        self.changes.versions.migrator.digest = profile.digest_of_migrations;
         self.peers.set_machine_version(profile.newest_version);
         self.storage.space.set_frees_space(profile.frees_space);
         self.applier.ticks.allows_later = profile.takes_later_ticks;
@@ -32,18 +33,26 @@ impl Node {
                 self.requests.proposals.begin_with(command.clone());
             }
         }
-        if let Err(failure) = self.note_condition(condition) {
+        if let Err(failure) = self.note_condition(condition, actions) {
             actions.push(stop_at(self.applier.applied().index.next(), failure));
             self.stop(actions);
         }
     }
 
     /// Notes the timers and the size of a state that has changed. After a failure, the caller must stop the node.
-    pub(crate) fn note_condition(&mut self, condition: Condition) -> Result<(), Failure> {
+    pub(crate) fn note_condition(
+        &mut self,
+        condition: Condition,
+        actions: &mut Vec<Action>,
+    ) -> Result<(), Failure> {
         self.timekeeper.observe(condition.time_since, condition.next_timer);
         self.snapshots.set_state_bytes(condition.snapshot_bytes);
         if condition.initial_command.is_none() {
             self.requests.proposals.end_initial();
+        }
+        if self.changes.versions.migrator.observe(condition.migrations) {
+            self.changes.versions.has_advanced();
+            actions.push(Action::UpgradeChanged);
         }
         condition.failure.map_or(Ok(()), Err)
     }

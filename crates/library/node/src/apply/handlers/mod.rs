@@ -188,13 +188,16 @@ impl Node {
             return;
         }
 
-        if !commands.is_empty() || !self.applier.ticks.is_empty() {
+        if self.applier.changes_state(&commands) {
             self.lifecycle.last_change = Some(through.index);
         }
         if self.comparer.is_enabled() {
             self.applier.add_source(self.raft.id(), through.index);
         }
         self.applier.begin_batch(through, admitted, commands);
+        if self.applier.is_migrating() {
+            actions.push(Action::UpgradeChanged);
+        }
         actions.extend(self.apply_action());
     }
 
@@ -225,7 +228,10 @@ impl Node {
     pub(crate) fn applied(&mut self, outcome: BatchOutcome, actions: &mut Vec<Action>) {
         let BatchOutcome { replies, mut condition } = outcome;
         let state = condition.unconfirmed_state.take();
-        if let Err(failure) = self.note_condition(condition) {
+        if self.applier.is_migrating() {
+            actions.push(Action::UpgradeChanged);
+        }
+        if let Err(failure) = self.note_condition(condition, actions) {
             let entry = self.applier.batch_entries().of(failure.command);
             return actions.push(stop_at(entry, failure));
         }

@@ -1,24 +1,59 @@
 //! Proposes agreements on newer versions, for the leader or for the operator. `membership/versions.rs` explains them.
 
 use crate::Node;
+use crate::apply::migration_entry::migration_payload;
 use crate::membership::ChangeContext;
-use crate::port::{Action, Upgrade};
-use bytes::Bytes;
-use driftless_codec::{EntryKind, Version, Versions};
-use driftless_raft::{Input, Moment, NodeId, Time};
+use crate::membership::migration::OutcomeProgress;
+use crate::membership::versions::UpgradeStep;
+use crate::port::{Action, Upgrade, UpgradeWait};
+use driftless_codec::{EntryKind, PeerFrame, Version, Versions};
+use driftless_raft::{Input, Moment, NodeId, Role, Time};
+use std::collections::BTreeMap;
 
 impl Node {
-    /// The versions of all members. [`Action::MembersChanged`] and [`Action::ReachedChanged`] announce each change.
+    /// The versions of all members. [`Action::MembersChanged`], [`Action::ReachedChanged`] and [`Action::UpgradeChanged`] announce
+    /// each change.
     pub fn upgrade(&self) -> Upgrade {
-        Upgrade {
-            agreed: self.agreed_versions(),
-            members: self.changes.versions.of_members(self.version_context(Time(0))).collect(),
-            is_held: self.changes.versions.is_held,
-        }
+        let context = ChangeContext {
+            now: Time(0),
+            raft: &self.raft,
+            applier: &self.applier,
+            peers: &self.peers,
+        };
+        let members = self.changes.versions.of_members(context).collect();
+        Upgrade { agreed: self.agreed_versions(), waits_for: self.upgrade_wait(&members), members }
     }
 
-    /// Tells the algorithm which peers lack the agreed versions. As leader, also proposes the versions that all members
-    /// support, if they are newer.
+    fn upgrade_wait(&self, members: &BTreeMap<NodeId, Option<Versions>>) -> Option<UpgradeWait> {
+        let agreed = self.agreed_versions();
+        let newest = members.values().flatten().copied().fold(agreed, Versions::max);
+        if newest == agreed {
+            return None;
+        }
+
+        let migrator = &self.changes.versions.migrator;
+        let older = members.iter().filter(|(_, versions)| **versions != Some(newest));
+        let older = Vec::from_iter(older.map(|(id, _)| *id));
+        let differing = members.keys().filter(|id| migrator.is_shared_by(**id) == Some(false));
+        let differing = Vec::from_iter(differing.copied());
+        Some(if !older.is_empty() {
+            UpgradeWait::Members(older)
+        } else if self.applier.is_migrating() {
+            UpgradeWait::Migration
+        } else if migrator.version() > agreed.machine {
+            UpgradeWait::Leader
+        } else if !differing.is_empty() {
+            UpgradeWait::OtherMigrations(differing)
+        } else if let Some((attempts, why)) = migrator.failure() {
+            UpgradeWait::FailedMigration { attempts, why: why.to_owned() }
+        } else if self.changes.versions.is_held {
+            UpgradeWait::Operator
+        } else {
+            UpgradeWait::Leader
+        })
+    }
+
+    /// Tells the algorithm which peers lack the agreed versions. As leader, also proposes the next step of an upgrade.
     pub(crate) fn agree_on_versions(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         if !self.changes.versions.is_idle() {
             let agreed = self.agreed_versions();
@@ -33,29 +68,43 @@ impl Node {
             applier: &self.applier,
             peers: &self.peers,
         };
-        if let Some(versions) = self.changes.versions.advance(context, actions) {
-            self.propose_own(moment, EntryKind::Versions, &[versions.encode()], actions);
+        let outcomes = OutcomeProgress {
+            computed: self.applier.history().hash.at,
+            confirmed: self.outcomes.ledger.confirmed_through(),
+        };
+        let (kind, payload) = match self.changes.versions.advance(context, outcomes, actions) {
+            Some(UpgradeStep::Agree(versions)) => (EntryKind::Versions, versions.encode()),
+            Some(UpgradeStep::Migrate(attempt)) => (EntryKind::Noop, migration_payload(&attempt)),
+            None => return,
+        };
+        self.propose_own(moment, kind, &[payload], actions);
+    }
+
+    /// Passes the operator's request to the leader.
+    pub(crate) fn complete_upgrade(&mut self, actions: &mut Vec<Action>) {
+        if self.raft.role() == Role::Leader {
+            self.changes.versions.request();
+        } else if let Some(leader) = self.raft.leader() {
+            self.send_since_0_3(leader, &PeerFrame::CompleteUpgrade, actions);
         }
     }
 
-    /// Proposes the versions that all members support, on any member. A leader of 0.2.0 holds no upgrade.
-    pub(crate) fn complete_upgrade(&mut self, moment: Moment, actions: &mut Vec<Action>) {
-        if let Some(common) =
-            self.changes.versions.supported_by_all(self.version_context(moment.now))
-            && common.protocol >= Version::RELEASE_0_3
-            && !self.agreed_versions().covers(common)
-        {
-            self.propose_own(moment, EntryKind::Versions, &[common.encode()], actions);
+    /// A link between this member and `peer` has opened, in either direction. That peer has then forgotten the earlier digest.
+    pub(crate) fn announce_migrations(&self, peer: NodeId, actions: &mut Vec<Action>) {
+        if let Some(digest) = self.changes.versions.migrator.digest {
+            self.send_since_0_3(peer, &PeerFrame::Migrations(digest), actions);
         }
     }
 
-    /// Whether all members support the versions that a follower proposes. That follower may lack a new member.
-    pub(crate) fn may_agree_on(&self, now: Time, payload: &Bytes) -> bool {
-        let common = self.changes.versions.supported_by_all(self.version_context(now));
-        common.zip(Versions::decode(payload).ok()).is_some_and(|(all, wanted)| all.covers(wanted))
+    pub(crate) fn on_migrations(&mut self, peer: NodeId, digest: u64, actions: &mut Vec<Action>) {
+        self.changes.versions.migrator.set_digest_of(peer, Some(digest));
+        self.changes.versions.mark_due();
+        actions.push(Action::UpgradeChanged);
     }
 
-    fn version_context(&self, now: Time) -> ChangeContext<'_> {
-        ChangeContext { now, raft: &self.raft, applier: &self.applier, peers: &self.peers }
+    fn send_since_0_3(&self, peer: NodeId, frame: &PeerFrame, actions: &mut Vec<Action>) {
+        if self.peers.versions_of(peer).is_some_and(|it| it.protocol >= Version::RELEASE_0_3) {
+            self.peers.send(peer, frame, actions);
+        }
     }
 }

@@ -352,7 +352,8 @@ impl Cluster {
                 Action::LookUp { .. }
                 | Action::StatusChanged
                 | Action::MembersChanged
-                | Action::ReachedChanged => None,
+                | Action::ReachedChanged
+                | Action::UpgradeChanged => None,
                 Action::Stop(reason) => {
                     member.stopped = Some(reason);
                     None

@@ -15,7 +15,7 @@ fn observe(cluster: &mut Cluster, since: u32, next_timer_us: Option<u64>) {
         member.machine.time_since = Some(since);
         member.machine.next_timer = next_timer_us.map(Duration::from_micros);
         if let Some(node) = &mut member.node {
-            node.note_condition(member.machine.condition()).unwrap();
+            node.note_condition(member.machine.condition(), &mut Vec::new()).unwrap();
         }
     }
 }

@@ -96,9 +96,7 @@ fn a_held_version_is_agreed_exactly_when_the_operator_asks_and_all_members_have_
             };
             let upgrade = cluster.running(id).upgrade();
             assert_eq!(upgrade.agreed.machine, agreed, "seed {seed}, step {step}");
-            if upgrade.is_held {
-                assert_eq!(upgrade.waits_for(), expected, "seed {seed}, step {step}");
-            }
+            assert_eq!(upgrade.waits_for, expected, "seed {seed}, step {step}");
         }
     }
     assert!(completions >= 10, "{completions}");

@@ -43,7 +43,7 @@ impl Node {
                 self.choices.add(moment.now, token, deadline);
             }
             ClientRequest::CompleteUpgrade { token } => {
-                self.complete_upgrade(moment, actions);
+                self.complete_upgrade(actions);
                 actions.push(Action::Answer { token, answer: Answer::Changed });
             }
             ClientRequest::PrepareStop { token } => self.prepare_stop(moment.now, token, actions),

@@ -227,7 +227,7 @@ impl Node {
         assert!(!self.applier.is_busy(), "no batch is applied during a load");
         let meta = self.snapshots.loads.end();
         let state = condition.unconfirmed_state.take();
-        if let Err(failure) = self.note_condition(condition) {
+        if let Err(failure) = self.note_condition(condition, actions) {
             return actions.push(stop_at(meta.last.index, failure));
         }
 
