@@ -46,7 +46,7 @@ impl<M: StateMachine> Handle<M> {
                 Some(UpgradeWait::Migration) => deadline = self.deadline() + REPEAT_AFTER,
                 Some(_) if Instant::now() >= deadline => return Err(RequestError::TimedOut),
                 Some(_) => {
-                    _ = self.request(0, |token| ClientRequest::CompleteUpgrade { token }).await?
+                    self.request(0, |token| ClientRequest::CompleteUpgrade { token }).await?;
                 }
             }
 

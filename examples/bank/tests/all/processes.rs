@@ -281,7 +281,8 @@ fn the_guide_holds_tries_rolls_back_and_completes_a_release_under_load() {
         let guide = include_str!("../../../../docs/library/releases.md");
         let shown =
             guide.lines().filter(|it| it.starts_with("version  ") || it.starts_with("upgrade  "));
-        assert_eq!(shown.map(|line| until_status_has(1, line)).count(), 2);
+        let statuses = Vec::from_iter(shown.map(|line| until_status_has(1, line)));
+        assert_eq!(statuses.len(), 2);
         let metrics = app(1, Request::Metrics).unwrap();
         for sample in ["app_version{member=\"3\"} 1", "upgrade_waiting{reason=\"operator\"} 1"] {
             assert!(metrics.contains(sample), "{metrics}");
