@@ -3,6 +3,7 @@
 use crate::error::Result;
 use crate::export::copy_rows;
 use crate::program::Program;
+use crate::trouble::Trouble;
 use crate::views::View;
 use crate::writer::Writer;
 use driftless_machine::internal::Trial;
@@ -42,7 +43,11 @@ fn migrate(
         writer.begin(Behaviour::Release03)?;
         match writer.attempt_migrations(&[text], conditions) {
             Ok(result) => return Ok(writer.commit().map(|()| result)?),
-            Err(why) => writer.abort(why)?,
+            // The member needs the space of this copy if its disk is full, so only an error of the data is worth a second attempt.
+            Err(why) if matches!(writer.sql.trouble(), Some(Trouble::Data(_))) => {
+                writer.abort(why)?
+            }
+            Err(why) => return Err(why.into()),
         }
     }
 }

@@ -25,7 +25,9 @@ pub(super) fn text<M: StateMachine>(handle: &Handle<M>, is_replacement: bool) ->
         format!("comparison  {}", verdict(&handle.watch_comparison().borrow(), node_id)),
         format!("outcomes    {}", handle.watch_comparison().borrow().confirmation),
     ];
-    lines.extend(version_lines(&handle.upgrade()));
+    if !status.is_witness {
+        lines.extend(version_lines(&handle.upgrade()));
+    }
     let late = handle.shared.inbox.overdue_by(handle.shared.clock.now());
     if late >= BLOCKED_AFTER {
         lines.push(format!(

@@ -21,7 +21,9 @@ impl<M: StateMachine> Handle<M> {
         text.status(&status, followers.is_some(), kind == Some(MemberKind::Learner));
         write_followers(&mut text, &followers.unwrap_or_default());
         write_comparison(&mut text, &self.watch_comparison().borrow(), status.node_id);
-        write_upgrade(&mut text, &self.upgrade());
+        if !status.is_witness {
+            write_upgrade(&mut text, &self.upgrade());
+        }
         metrics.write(&mut text, Product::Library);
         for (name, help, value) in (M::abilities().metrics)(self.reader()) {
             text.head(name, if name.ends_with("_total") { "counter" } else { "gauge" }, help);
@@ -91,7 +93,7 @@ fn write_upgrade(text: &mut MetricsText, upgrade: &Upgrade) {
         UpgradeWait::Members(_) => "members",
         UpgradeWait::OtherMigrations(_) => "other_migrations",
         UpgradeWait::Operator => "operator",
-        UpgradeWait::Migration => "migration",
+        UpgradeWait::Migration | UpgradeWait::Confirmation => "migration",
         UpgradeWait::FailedMigration { .. } => "failed_migration",
         _ => "leader",
     });

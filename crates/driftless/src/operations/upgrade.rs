@@ -19,11 +19,14 @@ impl<M: StateMachine> Handle<M> {
     /// Lets the members agree on the version of their program, although they [hold upgrades](crate::Builder::hold_upgrades), or
     /// although its migration has failed before. **The previous program cannot start afterwards.**
     ///
-    /// The call fails unless all members run the same program, and succeeds if they have agreed already. The time of a migration
-    /// does not count for its timeout.
+    /// The call fails unless all members run the same program, and succeeds if they have agreed already. The time of this member's
+    /// migration does not count for the timeout. After a timeout, the upgrade may still be completed.
     pub async fn complete_upgrade(&self) -> Result<(), RequestError> {
         let mut upgrades = self.shared.views.upgrade.clone();
-        self.read_barrier(self.deadline()).await?;
+        // Reads may wait for a comparison of the states, which needs the agreement.
+        if self.read_barrier(self.deadline()).await == Err(RequestError::Witness) {
+            return Err(RequestError::Witness);
+        }
         let earlier_attempts = match upgrades.borrow().waits_for {
             Some(UpgradeWait::FailedMigration { attempts, .. }) => attempts,
             _ => 0,

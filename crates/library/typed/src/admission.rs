@@ -27,9 +27,7 @@ pub fn admit<A: BackendTypes>(
     command: &[u8],
     origin: Option<Origin>,
 ) -> Result<Admitted, CallError> {
-    refusing_panics(|| {
-        check::<A>(&decode_command(command, A::RULES.dropped_fields)?, command, origin)
-    })
+    refusing_panics(|| check::<A>(&decode_command(command)?, command, origin))
 }
 
 /// Encodes and checks a command of the member's own process.

@@ -121,21 +121,23 @@ impl VersionAgreement {
         // Entries of an earlier leader, before the first one of this term, may contain an
         // agreement.
         let has_applied_own_term = applier.applied().term == raft.term();
-        if !has_applied_own_term || self.retry_at > now {
+        if !has_applied_own_term || self.retry_at > now || applier.is_migrating() {
             return None;
         }
-        let common = self.supported_by_all(context).unwrap_or_default().max(agreed);
 
         let migrated = Versions { machine: self.migrator.version(), ..agreed };
         let step = if self.migrates_first(agreed) && migrated.machine > agreed.machine {
-            if common.covers(migrated) && !self.migrator.is_confirmed(outcomes) {
+            // No older program can open this state, so the agreement need not wait for an absent member.
+            let is_supported =
+                self.of_members(context).filter_map(|(_, it)| it).all(|it| it.covers(migrated));
+            if is_supported && !self.migrator.is_confirmed(outcomes) {
                 return None;
             }
-            common.covers(migrated).then_some(UpgradeStep::Agree(migrated))
+            is_supported.then_some(UpgradeStep::Agree(migrated))
         } else if self.is_held && !is_requested {
             None
         } else {
-            self.first_step(context, common, is_requested)
+            self.first_step(context, is_requested)
         };
 
         self.due = step.is_some();
@@ -145,14 +147,10 @@ impl VersionAgreement {
         step
     }
 
-    /// The step that begins the upgrade to the versions `common`, if they are newer.
-    fn first_step(
-        &self,
-        context: ChangeContext<'_>,
-        common: Versions,
-        is_requested: bool,
-    ) -> Option<UpgradeStep> {
+    /// The step that begins the upgrade to the versions that all members support, if they are newer.
+    fn first_step(&self, context: ChangeContext<'_>, is_requested: bool) -> Option<UpgradeStep> {
         let agreed = context.applier.members().agreed();
+        let common = self.supported_by_all(context)?.max(agreed);
         if common == agreed {
             None
         } else if !self.migrates_first(common) {

@@ -13,7 +13,7 @@ pub struct Upgrade {
     pub agreed: Versions,
     /// The newest versions that each member supports; `None` while it is not connected.
     pub members: BTreeMap<NodeId, Option<Versions>>,
-    /// `None` if no connected member supports more than the agreed versions.
+    /// `None` if no connected member supports more than the agreed versions, and on a witness.
     pub waits_for: Option<UpgradeWait>,
 }
 
@@ -21,7 +21,7 @@ pub struct Upgrade {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum UpgradeWait {
-    /// These members have an older program, or are not connected. With the other variants, all members have the newest version.
+    /// These members have an older program, or are not connected.
     Members(Vec<NodeId>),
     /// These members have other migrations for that version than this member.
     OtherMigrations(Vec<NodeId>),
@@ -29,6 +29,8 @@ pub enum UpgradeWait {
     Operator,
     /// The migration is running on this member.
     Migration,
+    /// The migration has succeeded on this member, so the previous program cannot return. A majority must confirm that.
+    Confirmation,
     /// The migration has failed, and the previous version serves.
     FailedMigration {
         /// The number of failed attempts to leave that version.
@@ -58,6 +60,9 @@ impl fmt::Display for UpgradeWait {
             ),
             Self::Operator => f.write_str("waits for `driftless app complete-upgrade`"),
             Self::Migration => f.write_str("waits for the migration, which is running"),
+            Self::Confirmation => f.write_str(
+                "has migrated the data, so the previous program cannot return; it waits for a majority to do the same",
+            ),
             Self::FailedMigration { why, .. } => write!(
                 f,
                 "has stopped, because {why}. The previous version serves: start the previous program or a \

@@ -4,7 +4,6 @@ use super::error::Error;
 use super::layout::names_field;
 use super::reader::{Reader, Scalar, Token};
 use super::{EXTENSION, NIL, SOME};
-use crate::error::CallError;
 use crate::failures::EncodingError;
 use serde::Deserialize;
 use serde::de::value::{
@@ -24,14 +23,8 @@ pub(super) struct Decoder<'de> {
     /// Whether the decoder has given away data without knowing its use: to `tag`, `untagged`, `flatten` or `other`, or as a float
     /// of another size.
     pub(super) may_have_lost_data: bool,
-    /// The enums so far, if they are collected.
-    pub(super) enums: Option<Vec<Enum>>,
-}
-
-pub(super) struct Enum {
-    pub(super) name: &'static str,
-    /// The names and the aliases of its variants.
-    pub(super) variants: Names,
+    /// If they are collected: the names and the aliases of the variants of each enum.
+    pub(super) enums: Option<Vec<Names>>,
 }
 
 #[derive(Clone, Copy)]
@@ -71,15 +64,6 @@ impl<'de> Decoder<'de> {
 
     pub(super) fn decode<T: Deserialize<'de>>(&mut self) -> Result<T, EncodingError> {
         T::deserialize(self).map_err(|error| EncodingError(error.to_string()))
-    }
-
-    /// Like [`Self::decode`], but refuses trailing bytes.
-    pub(super) fn decode_request<T: Deserialize<'de>>(&mut self) -> Result<T, CallError> {
-        let request = self.decode().map_err(|EncodingError(why)| CallError::Invalid(why))?;
-        match self.reader.rest.len() {
-            0 => Ok(request),
-            bytes => Err(CallError::Invalid(format!("the value has trailing bytes ({bytes})"))),
-        }
     }
 
     /// Decodes something that is one level deeper.
@@ -308,9 +292,9 @@ impl<'de> Deserializer<'de> for &mut Decoder<'de> {
         visitor: V,
     ) -> Result<V::Value, Error> {
         if let Some(enums) = &mut self.enums
-            && !enums.iter().any(|known| std::ptr::eq(known.variants, variants))
+            && !enums.iter().any(|known| std::ptr::eq(*known, variants))
         {
-            enums.push(Enum { name, variants });
+            enums.push(variants);
         }
 
         let has_content = matches!(self.reader.rest, [0x80..=0x8f | 0xde | 0xdf, ..]);

@@ -225,11 +225,17 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
     }
 
     #[inline]
-    fn serialize_unit_variant(self, name: &str, _: u32, variant: &str) -> Result<(), Error> {
+    fn serialize_unit_variant(
+        self,
+        name: &'static str,
+        _: u32,
+        variant: &'static str,
+    ) -> Result<(), Error> {
         if self.levels_left == 0 {
             return Err(Error::too_deep());
         }
         self.note_name(name);
+        self.layout.add_variant(name, variant);
         self.writer.text(variant)
     }
 
@@ -322,6 +328,9 @@ impl<'e, 'a> ser::Serializer for &'e mut Encoder<'a> {
     fn collect_seq<I: IntoIterator<Item: Serialize>>(self, items: I) -> Result<(), Error> {
         let container =
             if is_hash_set(type_name::<I>()) { Container::Set } else { self.writer.list() };
+        if container == Container::Set {
+            self.layout.begin(self.writer.bytes, "");
+        }
         let mut items = items.into_iter();
         let mut compound = self.begin(container, items.size_hint().0, "")?;
         items.try_for_each(|item| compound.element(&item))?;
@@ -412,7 +421,7 @@ impl Compound<'_, '_> {
 
     #[inline]
     fn skip(&mut self, field: &'static str) {
-        self.encoder.layout.skip(self.open.at, self.name, field);
+        self.encoder.layout.skip(self.open.at, field);
     }
 }
 

@@ -3,24 +3,25 @@
 //! The result does not depend on the attributes of serde. Fields may be new, the order of maps and sets may differ, and a
 //! number may have another type if its value is the same.
 
-use super::decoder::Enum;
 use super::error::Error;
 use super::layout::{Layout, names_field};
-use super::pairing::pairs;
+use super::pairing::{hash_of, pairs};
 use super::reader::{Leaf, Reader, Token};
 
 pub(super) struct Comparison<'a> {
     /// The new encoding.
     pub(super) own: &'a [u8],
     pub(super) layout: &'a Layout,
-    pub(super) enums: &'a [Enum],
+    /// The names and the aliases of the variants of each enum that was decoded.
+    pub(super) enums: &'a [&'a [&'a str]],
     pub(super) direction: Direction<'a>,
+    /// Set if the new value may be a default, and not the result of decoding. Its variants and keys must then be the stored ones.
+    pub(super) is_exact: bool,
 }
 
-/// Each field in these lists has the form `Type.field`.
 #[derive(Clone, Copy)]
 pub(super) enum Direction<'a> {
-    /// Each stored field must stay, except for the dropped ones.
+    /// Each stored field must stay, except for the dropped ones, which have the form `Type.field`.
     Forward { dropped: &'a [&'a str] },
     /// A newer program has stored the value, so it may have further fields. It has named those that it has left out, unless it
     /// was built with 0.2.0.
@@ -30,6 +31,8 @@ pub(super) enum Direction<'a> {
 /// An entry of a map. Both parts are encoded.
 #[derive(Clone, Copy)]
 struct Entry<'a> {
+    /// Orders a large map without reading its keys again.
+    hash: u64,
     key: &'a [u8],
     value: &'a [u8],
 }
@@ -50,11 +53,11 @@ impl Comparison<'_> {
             (Token::Some, Token::Some) => return self.values(stored, own),
             (Token::Map(old), Token::Map(new)) => return self.maps(at, (old, stored), (new, own)),
             (Token::Array(old), Token::Array(new)) if old == new => {
-                return self.lists(old, stored, own);
+                return self.lists(at, old, stored, own);
             }
             // A tuple struct has gained fields.
             (Token::Array(old), Token::Array(new))
-                if old < new && self.layout.name_at(at).is_some() =>
+                if old < new && self.layout.name_at(at).is_some_and(|name| !name.is_empty()) =>
             {
                 (0..old).try_for_each(|_| self.values(stored, own))?;
                 return own.skip((new - old).into());
@@ -76,6 +79,7 @@ impl Comparison<'_> {
     /// Compares the elements in their order, or else as sets.
     fn lists(
         &self,
+        at: usize,
         length: u32,
         stored: &mut Reader<'_>,
         own: &mut Reader<'_>,
@@ -91,6 +95,8 @@ impl Comparison<'_> {
             Some(pairs) if !pairs.contains(&(index, index)) => {
                 pairs.into_iter().try_for_each(|(one, other)| self.slices(old[one], new[other]))
             }
+            // The elements at one position of two hash sets have nothing in common.
+            None if self.layout.name_at(at) == Some("") => Err(Error::changed()),
             _ => Err(error),
         }
     }
@@ -121,8 +127,10 @@ impl Comparison<'_> {
         let (mut lost, mut gained) = (Vec::new(), Vec::new());
         let mut new_entries = sorted_entries(own, new_length)?.into_iter().peekable();
         for old in sorted_entries(stored, old_length)? {
-            gained.extend(std::iter::from_fn(|| new_entries.next_if(|new| new.key < old.key)));
-            match new_entries.next_if(|new| new.key == old.key) {
+            gained.extend(std::iter::from_fn(|| {
+                new_entries.next_if(|new| new.order() < old.order())
+            }));
+            match new_entries.next_if(|new| new.order() == old.order()) {
                 Some(new) => self.entries(at, old, new)?,
                 None => lost.push(old),
             }
@@ -163,15 +171,24 @@ impl Comparison<'_> {
     }
 
     /// Compares the entries of a map whose keys have other bytes: variants with an alias, or structs that have gained a field.
-    fn changed_keys(
+    fn changed_keys<'e>(
         &self,
         at: usize,
-        mut lost: Vec<Entry<'_>>,
-        mut gained: Vec<Entry<'_>>,
+        mut lost: Vec<Entry<'e>>,
+        mut gained: Vec<Entry<'e>>,
     ) -> Result<(), Error> {
+        // A struct with a `Serialize` of its own may look like a map, and the newer one has further fields.
+        let older =
+            if matches!(self.direction, Direction::Forward { .. }) { &lost } else { &gained };
+        if older.is_empty() && !self.is_exact {
+            return Ok(());
+        }
+
         for old in lost.extract_if(.., |old| !text(old.key).is_empty()) {
-            let renamed = gained.iter().position(|new| self.slices(old.key, new.key).is_ok());
-            self.entries(at, old, gained.swap_remove(renamed.ok_or_else(Error::changed)?))?;
+            let is_same = |new: &Entry<'_>| {
+                self.slices(old.key, new.key).is_ok() && self.slices(old.value, new.value).is_ok()
+            };
+            gained.swap_remove(gained.iter().position(is_same).ok_or_else(Error::changed)?);
         }
 
         let old_keys = Vec::from_iter(lost.iter().map(|entry| entry.key));
@@ -216,7 +233,7 @@ impl Comparison<'_> {
         defaults: &[Entry<'_>],
         omitted: Option<&[&str]>,
     ) -> Option<Entry<'a>> {
-        let is_omitted = |field| self.lists_field(omitted.unwrap_or_default(), at, field);
+        let is_omitted = |field| omitted.unwrap_or_default().contains(&field);
         let mut is_missing = false;
         for skipped in self.layout.skipped_at(at) {
             match unknown.iter().position(|old| text(old.key) == skipped) {
@@ -235,25 +252,21 @@ impl Comparison<'_> {
 
     /// Whether these fields have the same value. With `flatten`, an older program may be unable to notice a new name.
     fn is_renamed(&self, at: usize, old: Entry<'_>, new: Entry<'_>) -> bool {
-        !self.is_flattened(at) && self.slices(old.value, new.value).is_ok()
+        let exact = Self { is_exact: true, ..*self };
+        !self.is_flattened(at) && exact.slices(old.value, new.value).is_ok()
     }
 
     /// If one enum knows both names, the first is an alias of the second. `#[serde(other)]` takes only unknown names.
     fn are_variants(&self, old: &[u8], new: &[u8]) -> bool {
         let has = |names: &[&str], name| names.iter().any(|it| it.as_bytes() == name);
-        self.enums.iter().any(|it| has(it.variants, old) && has(it.variants, new))
+        !self.is_exact && self.enums.iter().any(|names| has(names, old) && has(names, new))
     }
 
+    /// With `tag` and `content`, serde gives a struct the name of its variant. The program may name the enum instead.
     fn is_dropped(&self, at: usize, field: &str) -> bool {
         let Direction::Forward { dropped } = self.direction else { return false };
-        self.lists_field(dropped, at, field)
-    }
-
-    /// With `tag` and `content`, serde gives a struct the name of its variant. The list may name the enum instead.
-    fn lists_field(&self, fields: &[&str], at: usize, field: &str) -> bool {
         let Some(owner) = self.layout.name_at(at) else { return false };
-        let mut enums = self.enums.iter().filter(|it| it.variants.contains(&owner));
-        names_field(fields, owner, field) || enums.any(|it| names_field(fields, it.name, field))
+        self.layout.enums_with(owner).chain([owner]).any(|name| names_field(dropped, name, field))
     }
 
     fn is_flattened(&self, at: usize) -> bool {
@@ -261,10 +274,19 @@ impl Comparison<'_> {
     }
 }
 
+impl<'a> Entry<'a> {
+    fn order(self) -> (u64, &'a [u8]) {
+        (self.hash, self.key)
+    }
+}
+
 fn sorted_entries<'a>(reader: &mut Reader<'a>, length: u32) -> Result<Vec<Entry<'a>>, Error> {
-    let entry = |_| Ok(Entry { key: reader.value()?, value: reader.value()? });
-    let mut entries = (0..length).map(entry).collect::<Result<Vec<_>, Error>>()?;
-    entries.sort_unstable_by_key(|entry| entry.key);
+    let mut entries = Vec::with_capacity(reader.rest.len().min(length as usize));
+    for _ in 0..length {
+        let key = reader.value()?;
+        entries.push(Entry { hash: hash_of(key), key, value: reader.value()? });
+    }
+    entries.sort_unstable_by_key(|entry| entry.order());
     Ok(entries)
 }
 

@@ -1,19 +1,23 @@
 //! The facts about a value that serde shows to the encoder, but that its bytes lack: the names of its structs, and their skipped fields.
 
+use std::collections::BTreeSet;
+
 /// The structs of one encoding.
 #[derive(Default)]
 pub(super) struct Layout {
-    /// Each type and field that `skip_serializing_if` has left out somewhere.
-    skipped: Vec<(&'static str, &'static str)>,
+    /// Each field that `skip_serializing_if` has left out somewhere.
+    pub(super) skipped: Vec<&'static str>,
     /// `None` if no comparison needs the places of the structs.
     places: Option<Places>,
 }
 
-/// Each number is the offset of a struct in the encoding. Both lists are ordered by it.
+/// Each number is the offset of a struct in the encoding. Those lists are ordered by it.
 #[derive(Default)]
 struct Places {
     names: Vec<(usize, &'static str)>,
     skipped: Vec<(usize, &'static str)>,
+    /// Each enum and unit variant. With `tag` and `content`, every variant has such a tag.
+    variants: BTreeSet<(&'static str, &'static str)>,
 }
 
 impl Layout {
@@ -29,10 +33,17 @@ impl Layout {
         }
     }
 
+    #[inline]
+    pub(super) fn add_variant(&mut self, name: &'static str, variant: &'static str) {
+        if let Some(places) = &mut self.places {
+            places.variants.insert((name, variant));
+        }
+    }
+
     /// The struct at the offset `at` leaves out `field`.
-    pub(super) fn skip(&mut self, at: usize, name: &'static str, field: &'static str) {
-        if !self.skipped.contains(&(name, field)) {
-            self.skipped.push((name, field));
+    pub(super) fn skip(&mut self, at: usize, field: &'static str) {
+        if !self.skipped.contains(&field) {
+            self.skipped.push(field);
         }
         if let Some(Places { skipped, .. }) = &mut self.places {
             skipped.insert(skipped.partition_point(|(earlier, _)| *earlier <= at), (at, field));
@@ -49,7 +60,7 @@ impl Layout {
         }
     }
 
-    /// The type of the struct at the offset `at`. It is empty with `flatten`, and `None` for a map or a list.
+    /// The type of the struct at the offset `at`. It is empty with `flatten` and for a hash set, and `None` for a map or a list.
     pub(super) fn name_at(&self, at: usize) -> Option<&'static str> {
         texts_at(&self.places.as_ref()?.names, at).next()
     }
@@ -58,9 +69,10 @@ impl Layout {
         self.places.iter().flat_map(move |places| texts_at(&places.skipped, at))
     }
 
-    /// All skipped fields, in the form `Type.field`.
-    pub(super) fn skipped(&self) -> impl Iterator<Item = String> {
-        self.skipped.iter().map(|(name, field)| format!("{name}.{field}"))
+    /// The enums that have shown a unit variant with this name.
+    pub(super) fn enums_with(&self, variant: &str) -> impl Iterator<Item = &'static str> {
+        let variants = self.places.iter().flat_map(|places| &places.variants);
+        variants.filter(move |(_, it)| *it == variant).map(|(name, _)| *name)
     }
 }
 

@@ -128,7 +128,12 @@ pub fn decode_strictly<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, EncodingE
 
 /// Decodes a command or a query from outside. Refuses trailing bytes.
 pub fn decode_request<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CallError> {
-    Decoder::new(bytes, Mode::Request, REQUEST_LEVELS_MAX).decode_request()
+    let mut decoder = Decoder::new(bytes, Mode::Request, REQUEST_LEVELS_MAX);
+    let request = decoder.decode().map_err(|EncodingError(why)| CallError::Invalid(why))?;
+    match decoder.reader.rest.len() {
+        0 => Ok(request),
+        bytes => Err(CallError::Invalid(format!("the value has trailing bytes ({bytes})"))),
+    }
 }
 
 /// Shortens a message that quotes input, and escapes its control characters.

@@ -9,11 +9,14 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 /// For the hash of each path of keys: how much more often it occurs in the first set than in the second.
 type Surplus = BTreeMap<u64, i64>;
 
-/// Two hashes of an element. Equal common parts are rare, and then the whole decides.
+/// The hashes of an element, from the most to the least tolerant. A later one decides only if the earlier ones are equal.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 struct Hashes {
-    /// Leaves out the fields that the two sets do not have equally often.
+    /// Leaves out the fields that the two sets do not have equally often, and the order of lists, which may be sets too.
     common: u64,
+    /// Has that order.
+    ordered: u64,
+    /// Has those fields too.
     whole: u64,
 }
 
@@ -64,7 +67,9 @@ fn hash(
         Token::Some => sum = sum.with(hash(reader, path, levels_left, is_common)?),
         Token::Array(length) => {
             for _ in 0..length {
-                sum = sum.with(hash(reader, path, levels_left, is_common)?);
+                let element = hash(reader, path, levels_left, is_common)?;
+                let common = sum.common.wrapping_add(hash_of(element.common));
+                sum = Hashes { common, ..sum.with(element) };
             }
         }
         Token::Map(length) => {
@@ -77,12 +82,13 @@ fn hash(
                 sum.whole = sum.whole.wrapping_add(entry.whole);
                 if !is_field || is_common(path) {
                     sum.common = sum.common.wrapping_add(entry.common);
+                    sum.ordered = sum.ordered.wrapping_add(entry.ordered);
                 }
             }
         }
         token => {
             let hash = hash_of(token.leaf());
-            sum = Hashes { common: hash, whole: hash };
+            sum = Hashes { common: hash, ordered: hash, whole: hash };
         }
     }
     Ok(sum)
@@ -92,12 +98,13 @@ impl Hashes {
     fn with(self, next: Self) -> Self {
         Self {
             common: hash_of((self.common, next.common)),
+            ordered: hash_of((self.ordered, next.ordered)),
             whole: hash_of((self.whole, next.whole)),
         }
     }
 }
 
-fn hash_of(value: impl Hash) -> u64 {
+pub(super) fn hash_of(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()

@@ -1,11 +1,11 @@
 //! Values that another program may decode: no stored data may get lost or change on the way.
 
-use super::decoder::{Decoder, Enum, Mode};
+use super::decoder::{Decoder, Mode};
 use super::error::{Error, Loss};
 use super::kept::{Comparison, Direction};
 use super::layout::Layout;
 use super::writer::Writer;
-use super::{REQUEST_LEVELS_MAX, STORED_LEVELS_MAX, Summary, encode, fingerprint, run_with};
+use super::{STORED_LEVELS_MAX, Summary, decode_request, encode, fingerprint, run_with};
 use crate::error::CallError;
 use crate::failures::EncodingError;
 use serde::de::DeserializeOwned;
@@ -36,7 +36,7 @@ pub(crate) struct Undecodable {
 struct Trailer<'a> {
     /// If the decoded state has this fingerprint too, it needs no comparison.
     fingerprint: u64,
-    /// The fields that the writer drops or has skipped, in the form `Type.field`.
+    /// The names of the fields that the writer drops or has skipped. Its types may have other names than those of the reader.
     #[serde(borrow)]
     omitted: Vec<&'a str>,
 }
@@ -49,8 +49,8 @@ pub(crate) fn encode_state(
 ) -> Result<Summary, EncodingError> {
     let mut layout = Layout::default();
     let summary = run_with(state, Writer::new(Some(out)), STORED_LEVELS_MAX, &mut layout)?;
-    let skipped = Vec::from_iter(layout.skipped());
-    let omitted = dropped.iter().copied().chain(skipped.iter().map(String::as_str)).collect();
+    let dropped = dropped.iter().filter_map(|it| it.split_once('.')).map(|(_, field)| field);
+    let omitted = dropped.chain(layout.skipped).collect();
     encode(&Trailer { fingerprint: summary.fingerprint, omitted }, out).map(|()| summary)
 }
 
@@ -91,28 +91,24 @@ pub(crate) fn decode_own_command<T: DeserializeOwned>(bytes: &[u8]) -> Result<T,
     Ok(T::deserialize(&mut Decoder::new(bytes, Mode::Strict, STORED_LEVELS_MAX))?)
 }
 
-/// Decodes a command from outside. The log gets its bytes, so this refuses data that a later program would have to drop.
+/// Decodes a command from outside. The log gets its bytes, so this refuses a command on which another version would stop.
 pub(crate) fn decode_command<T: Serialize + DeserializeOwned>(
     bytes: &[u8],
-    dropped: &'static [&'static str],
 ) -> Result<T, CallError> {
-    let mut decoder = Decoder::new(bytes, Mode::Request, REQUEST_LEVELS_MAX);
-    let command = decoder.decode_request()?;
-    // Only a second decoding knows the aliases of the variants.
-    if decoder.may_have_lost_data
-        && check_kept(bytes, &command, &[], Direction::Forward { dropped }).is_err()
-    {
-        return decode_stored(bytes, Source::Other { dropped })
-            .map_err(|error| CallError::Invalid(error.why));
+    let command = decode_request(bytes)?;
+    let mut own = Vec::with_capacity(bytes.len());
+    if encode(&command, &mut own).is_ok() && own == bytes {
+        return Ok(command);
     }
-    Ok(command)
+    decode_stored(bytes, Source::Other { dropped: &[] })
+        .map_err(|error| CallError::Invalid(error.why))
 }
 
 /// Encodes `value` again, and compares the result with `stored`.
 fn check_kept(
     stored: &[u8],
     value: &impl Serialize,
-    enums: &[Enum],
+    enums: &[&[&str]],
     direction: Direction<'_>,
 ) -> Result<(), Error> {
     let mut own = Vec::with_capacity(stored.len() + stored.len() / 4);
@@ -122,7 +118,7 @@ fn check_kept(
     if stored.starts_with(&own) {
         return Ok(());
     }
-    Comparison { own: &own, layout: &layout, enums, direction }.check(stored)
+    Comparison { own: &own, layout: &layout, enums, direction, is_exact: false }.check(stored)
 }
 
 impl From<Error> for Undecodable {

@@ -27,7 +27,8 @@ impl Node {
     fn upgrade_wait(&self, members: &BTreeMap<NodeId, Option<Versions>>) -> Option<UpgradeWait> {
         let agreed = self.agreed_versions();
         let newest = members.values().flatten().copied().fold(agreed, Versions::max);
-        if newest == agreed {
+        // A witness forgets the agreement when its log is shortened.
+        if newest == agreed || self.is_witness() {
             return None;
         }
 
@@ -36,12 +37,12 @@ impl Node {
         let older = Vec::from_iter(older.map(|(id, _)| *id));
         let differing = members.keys().filter(|id| migrator.is_shared_by(**id) == Some(false));
         let differing = Vec::from_iter(differing.copied());
-        Some(if !older.is_empty() {
-            UpgradeWait::Members(older)
-        } else if self.applier.is_migrating() {
+        Some(if self.applier.is_migrating() {
             UpgradeWait::Migration
         } else if migrator.version() > agreed.machine {
-            UpgradeWait::Leader
+            UpgradeWait::Confirmation
+        } else if !older.is_empty() {
+            UpgradeWait::Members(older)
         } else if !differing.is_empty() {
             UpgradeWait::OtherMigrations(differing)
         } else if let Some((attempts, why)) = migrator.failure() {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::hash::{Hash, Hasher};
 use std::time::Duration;
@@ -396,6 +397,8 @@ enum NewTier {
     First,
     #[serde(alias = "Silver")]
     Second(u8),
+    #[serde(alias = "Bottom")]
+    Last,
     #[serde(other)]
     Unknown,
 }
@@ -410,6 +413,8 @@ fn another_type_may_have_the_same_data() {
         upgraded(&BTreeMap::from([(Tier::Gold, 1)])),
         Ok(BTreeMap::from([(NewTier::First, 1)]))
     );
+    let by_name = BTreeMap::from([("Bottom", 1), ("Gold", 2)]);
+    assert_eq!(upgraded(&by_name), Ok(BTreeMap::from([(NewTier::First, 2), (NewTier::Last, 1)])));
     assert_eq!(upgraded(&Bytes::from("ab")), Ok(b"ab".to_vec()));
     assert_eq!(upgraded(&b"ab".to_vec()), Ok(Bytes::from("ab")));
     assert_eq!(upgraded(&[3, 1, 2]), Ok(BTreeSet::from([1, 2, 3])));
@@ -463,8 +468,62 @@ fn a_command_with_data_that_the_member_would_ignore_is_refused() {
     encode(&first::Internal::Open { id: 1, sum: 5, open: true }, &mut bytes).unwrap();
     assert!(decode_strictly::<removed::Internal>(&bytes).is_ok());
 
-    let why = decode_command::<removed::Internal>(&bytes, &[]).err().unwrap();
+    let why = decode_command::<removed::Internal>(&bytes).err().unwrap();
     assert!(why.to_string().contains("unknown field `sum`"), "{why}");
-    assert!(decode_command::<removed::Internal>(&bytes, &["Item.sum"]).is_ok());
-    assert!(decode_command::<grown::Internal>(&bytes, &[]).is_ok());
+    assert!(decode_command::<grown::Internal>(&bytes).is_ok());
+
+    // A later version would take the missing element for a loss.
+    assert!(decode_command::<BTreeSet<u8>>(b"\x92\x01\x01").is_err());
+    assert!(decode_command::<BTreeSet<u8>>(b"\x92\x02\x01").is_ok());
+}
+
+/// Whether the older type `T` reads the state `new`.
+fn is_read_by<T: Serialize + DeserializeOwned>(new: &impl Serialize) -> bool {
+    let mut bytes = Vec::new();
+    encode_state(new, &[], &mut bytes).unwrap();
+    decode_stored::<T>(&bytes, Source::Unagreed).is_ok()
+}
+
+#[test]
+fn a_struct_may_get_another_name_in_rust() {
+    #[derive(Serialize, Deserialize)]
+    struct Job {
+        id: u32,
+        open: bool,
+        #[serde(default, skip_serializing_if = "is_zero")]
+        sum: i64,
+        tries: u32,
+    }
+
+    assert!(is_read_by::<sparse::Plain>(&Job { id: 1, open: true, sum: 0, tries: 0 }));
+}
+
+#[test]
+fn a_renamed_field_does_not_pass_for_another_variant_of_its_enum() {
+    #[derive(Serialize, Deserialize)]
+    struct Old {
+        #[serde(default = "gold")]
+        tier: Tier,
+    }
+
+    fn gold() -> Tier {
+        Tier::Gold
+    }
+
+    #[derive(Serialize)]
+    struct Renamed {
+        level: Tier,
+    }
+
+    assert!(!is_read_by::<(Tier, Old)>(&(Tier::Gold, Renamed { level: Tier::Bronze })));
+    assert!(is_read_by::<(Tier, Old)>(&(Tier::Gold, Renamed { level: Tier::Gold })));
+}
+
+#[test]
+fn the_elements_of_a_set_may_contain_sets_and_may_differ_only_in_their_order() {
+    #[derive(PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+    struct Group(Reverse<(u8, u8)>, BTreeSet<u8>);
+
+    assert!(upgraded::<BTreeSet<Group>>(&[((1, 2), [5, 4]), ((3, 4), [7, 6])]).is_ok());
+    assert!(upgraded::<BTreeSet<Group>>(&[((1, 2), [4]), ((2, 1), [4])]).is_ok());
 }
