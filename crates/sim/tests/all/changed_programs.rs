@@ -1,6 +1,6 @@
 //! Members whose states and replays are changed, and members that stop gracefully.
 
-use crate::support::{Clients, Machine};
+use crate::support::{Clients, Machine, print_if_alone, seeds};
 use bytes::Bytes;
 use driftless_sim::node::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless_sim::node::raft::NodeId;
@@ -105,6 +105,7 @@ fn campaign(seeds: Range<u64>, adapt: fn(Scenario) -> Scenario) {
         // A damaged or older log may lack the comparison that would judge its replay.
         scenario.faults.retain(|planned| !damages_logs(planned.fault));
         let count = |line: &str| {
+            print_if_alone(line, &seeds);
             for words in EVENTS.into_iter().filter(|words| line.contains(words)) {
                 *counts.lock().unwrap().entry(words).or_default() += 1;
             }
@@ -130,13 +131,13 @@ fn damages_logs(fault: Fault) -> bool {
 
 #[test]
 fn no_member_serves_a_changed_replay_and_all_agree_in_the_end() {
-    campaign(0..40, |scenario| scenario);
+    campaign(seeds(0..40), |scenario| scenario);
 }
 
 #[test]
 #[ignore = "long: .ci/run runs it"]
 fn no_host_serves_a_changed_replay_and_all_agree_in_the_end() {
-    campaign(0..30, Scenario::on_hosts);
+    campaign(seeds(0..30), Scenario::on_hosts);
 }
 
 /// Member 3 is down, and falls behind the log, while the state of another member is changed once. Returns the lines of the

@@ -1,5 +1,6 @@
 //! Confirmed outcomes: one member computes differently, and clients lose nothing that they have seen.
 
+use crate::support::{print_if_alone, seeds};
 use bytes::Bytes;
 use driftless_sim::internal::{Unrelated, typed_world};
 use driftless_sim::node::machine::StateMachine;
@@ -214,19 +215,6 @@ fn with_unreliable_member<const CONFIRMS: bool>(seeds: Range<u64>, slip: Slip) -
     };
     let verdict = Campaign::new(seeds.start, seeds.end - seeds.start).run_scenarios(run, |_| {});
     (verdict, slips.load(Relaxed))
-}
-
-fn print_if_alone(line: &str, seeds: &Range<u64>) {
-    if seeds.end - seeds.start == 1 {
-        println!("{line}");
-    }
-}
-
-/// `DRIFTLESS_TEST_SEEDS=FIRST..UNTIL` chooses other seeds. A single seed prints its events.
-fn seeds(usual: Range<u64>) -> Range<u64> {
-    let Ok(chosen) = std::env::var("DRIFTLESS_TEST_SEEDS") else { return usual };
-    let (first, until) = chosen.split_once("..").unwrap();
-    first.parse().unwrap()..until.parse().unwrap()
 }
 
 fn assert_loses_nothing(slip: Slip) {
