@@ -6,7 +6,7 @@ use crate::engine::network::Replica;
 use crate::property::{Check, ensure};
 use driftless_node::raft::{GroupId, Index, NodeId};
 use driftless_node::{Action, Answer, Report};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// What the logs of the members record, and the replays that contradict it. It is empty in most simulations.
 #[derive(Default)]
@@ -14,8 +14,9 @@ pub(crate) struct ChangedPrograms {
     pub(crate) are_enabled: bool,
     /// The last comparison that has confirmed each member of each group.
     confirmed: BTreeMap<(GroupId, NodeId), Confirmed>,
-    /// The replicas whose replay was changed, until they load a snapshot or the operator chooses their state.
-    changed: BTreeSet<Replica>,
+    /// The replicas whose replay was changed, until they load a snapshot or the operator chooses their state. A host may erase
+    /// such a member, and start another one of the same group.
+    changed: BTreeMap<Replica, NodeId>,
 }
 
 struct Confirmed {
@@ -69,8 +70,9 @@ impl ChangedPrograms {
         replaying
     }
 
-    pub(crate) fn change(&mut self, replica: Replica) {
-        self.changed.insert(replica);
+    pub(crate) fn change(cluster: &mut Cluster<'_>, replica: Replica) {
+        let id = cluster.node(replica).expect("it replays").raft().id();
+        cluster.changed_programs.changed.insert(replica, id);
     }
 
     /// The operator has asked to keep the state of `replica`.
@@ -84,7 +86,8 @@ impl ChangedPrograms {
         replica: Replica,
         action: &Action,
     ) -> Check {
-        if !cluster.changed_programs.changed.contains(&replica) {
+        let Some(&changed) = cluster.changed_programs.changed.get(&replica) else { return Ok(()) };
+        if cluster.node(replica).is_some_and(|node| node.raft().id() != changed) {
             return Ok(());
         }
         let what = match action {

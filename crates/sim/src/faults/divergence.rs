@@ -70,7 +70,7 @@ impl<'a> Divergence<'a> {
         for replica in ChangedPrograms::take_replaying(cluster) {
             if self.random.chance(1, 2) {
                 self.plant(cluster, replica, "replay");
-                cluster.changed_programs.change(replica);
+                ChangedPrograms::change(cluster, replica);
             }
         }
     }

@@ -97,14 +97,22 @@ impl ReplayCheck {
                         search.newest = Record { at, answers: Answers::default() };
                     }
                     search.newest.answers.add(member, digest, sources);
+                    // A later change of the members can make these answers a majority, which then confirms this member.
+                    let confirms_later = search.newest.answers.digests.contains_key(&me)
+                        && search.newest.can_judge(log_terms.membership());
                     if at >= log_terms.base().index
-                        && search.newest.can_judge(log_terms.membership_at(at))
+                        && (confirms_later || search.newest.can_judge(log_terms.membership_at(at)))
                     {
                         self.record = Some(search.newest.clone());
                     }
                 }
-                // The operator has accepted the state of this member.
-                ComparisonEntry::Choice { member, .. } if member == me => self.record = None,
+                // Only the chosen state counts then. It has no digest if it was a refuted replay.
+                ComparisonEntry::Choice { at, member } if member == me => {
+                    let mut chosen = search.newest.clone();
+                    chosen.answers.retain(|id| *id == me);
+                    self.record =
+                        (chosen.at == at && !chosen.answers.digests.is_empty()).then_some(chosen);
+                }
                 _ => {}
             }
         }
@@ -157,7 +165,7 @@ impl Record {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use driftless_raft::Position;
+    use driftless_raft::{MembershipEntry, Position, Term, TermRange};
 
     const ME: NodeId = NodeId(1);
 
@@ -215,9 +223,33 @@ mod tests {
     }
 
     #[test]
+    fn answers_that_a_later_change_of_members_makes_a_majority_judge_those_members() {
+        let before = Membership::of([2, 3, 4].map(NodeId));
+        let mut log_terms = LogTerms::new(Position::ZERO, before.clone());
+        log_terms.append(TermRange { term: Term(1), first: Index(1), last: Index(4) });
+        let membership = Membership::of([1, 2, 3].map(NodeId));
+        log_terms.append_membership(MembershipEntry { index: Index(4), membership });
+
+        let entries = Vec::from_iter((2..).zip(digests(1, &[7, 7])).map(|(index, step)| Entry {
+            position: Position::new(1, index),
+            kind: EntryKind::Noop,
+            payload: step.encode(),
+        }));
+        let mut check = ReplayCheck::new(Index(4));
+        check.search(&entries, ME, &log_terms);
+        assert_eq!(check.next(Index(0), Index(3)), Next::Apply);
+        assert!(check.is_at_record(Index(1)));
+        assert_eq!(
+            [7, 8].map(|digest| check.refutes(ME, digest, &before, Index(0))),
+            [false, true]
+        );
+    }
+
+    #[test]
     fn a_choice_accepts_only_the_replay_of_the_chosen_member() {
         assert_eq!(judged(&[digests(10, &[7, 7]), choice(1)]), None);
         assert_eq!(judged(&[digests(10, &[7, 7]), choice(2)]), Some((10, vec![7])));
+        assert_eq!(judged(&[digests(30, &[7, 8, 9]), choice(1)]), Some((30, vec![7])));
         assert_eq!(judged(&[choice(1), digests(40, &[8, 8])]), Some((40, vec![8])));
     }
 }

@@ -3,7 +3,7 @@
 //! Members cut their batches differently. So a member keeps its own hash for each unconfirmed entry, and a peer sends only
 //! the hash at the end of a batch.
 
-use crate::apply::answers::{data_voters, is_majority};
+use crate::apply::answers::{data_voters, is_majority, void_digest};
 use crate::apply::history::OutcomeEntry;
 use crate::apply::tally::ComparisonEntry;
 use driftless_codec::{Entry, EntryKind, OutcomeHash, Outcomes};
@@ -29,8 +29,10 @@ pub(crate) struct Ledger {
     confirmed: Option<OutcomeHash>,
     /// The last record in the log of a starting member, until the replay reaches its hash.
     last_record: Option<OutcomeHash>,
-    /// The log of a starting member has a choice of its state at this entry.
+    /// The log of a starting member has a choice of its refuted state at this entry.
     chosen_at: Index,
+    /// The last comparison in that log in which this member was not refuted.
+    intact_at: Index,
 }
 
 #[derive(Debug, Default)]
@@ -144,11 +146,19 @@ impl Ledger {
         for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Noop) {
             if let Some(OutcomeEntry::Record(hash)) = OutcomeEntry::of(entry) {
                 self.last_record = Some(hash);
-            } else if let Some(ComparisonEntry::Choice { member, .. }) =
-                ComparisonEntry::decode(&entry.payload)
-                && member == me
-            {
-                self.chosen_at = entry.position.index;
+            }
+            match ComparisonEntry::decode(&entry.payload) {
+                Some(ComparisonEntry::Digest { at, member, digest, .. })
+                    if member == me && digest != void_digest(me) =>
+                {
+                    self.intact_at = at;
+                }
+                Some(ComparisonEntry::Choice { at, member })
+                    if member == me && at != self.intact_at =>
+                {
+                    self.chosen_at = entry.position.index;
+                }
+                _ => {}
             }
         }
     }

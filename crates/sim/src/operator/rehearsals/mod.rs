@@ -128,7 +128,8 @@ pub(super) fn rehearse_recovery(cluster: &mut Cluster<'_>) -> Check {
     while survivors.len() > cluster.committed.voters.len() / 2 + 1 {
         survivors.remove(random.below(survivors.len() as u64) as usize);
     }
-    if !cluster.committed.is_quorum(|id| survivors.contains(&id)) {
+    // The state machine of spare hosts has no digests, so it could not end a dispute that their logs have.
+    if cluster.has_spoiled_state || !cluster.committed.is_quorum(|id| survivors.contains(&id)) {
         return Ok(());
     }
     let mut hosts = SpareHosts::new(Options::small(cluster.scenario.segment_bytes), random.split());
