@@ -161,7 +161,7 @@ impl AppliedMembers {
     pub(crate) fn apply_comparison(&mut self, at: Index, entry: ComparisonEntry) {
         self.tally.apply(at, entry, &self.membership);
         if let Some(choice) = self.tally.last_choice.filter(|choice| choice.entry == at) {
-            self.history.choose(at, choice.member);
+            self.history.choose(at, choice.was_refuted.then_some(choice.member));
         }
         self.sources.retain(|_, last| *last > self.tally.agreed_at);
     }

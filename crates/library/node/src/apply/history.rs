@@ -123,10 +123,10 @@ impl History {
         }
     }
 
-    /// The entry at `index` has chosen the state of `member`.
-    pub(crate) fn choose(&mut self, index: Index, member: NodeId) {
+    /// The entry at `index` has chosen a state. `refuted` is its member, if the choice accepts a contradiction.
+    pub(crate) fn choose(&mut self, index: Index, refuted: Option<NodeId>) {
         self.chosen_at = index;
-        self.contradiction.take_if(|it| it.member == member);
+        self.contradiction.take_if(|it| Some(it.member) == refuted);
     }
 
     pub(crate) fn put(&self, out: &mut BytesMut) {

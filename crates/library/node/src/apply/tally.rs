@@ -99,6 +99,8 @@ pub(crate) struct OutOfStep {
 pub(crate) struct AppliedChoice {
     pub(crate) entry: Index,
     pub(crate) member: NodeId,
+    /// Whether that state was known to contradict a majority. Only such a choice accepts a contradiction.
+    pub(crate) was_refuted: bool,
 }
 
 impl Tally {
@@ -126,8 +128,9 @@ impl Tally {
             ComparisonEntry::Choice { at, member }
                 if at == self.at && self.may_be_chosen(member, members) =>
             {
+                let was_refuted = self.digest_of(member) == Some(void_digest(member));
                 self.choose(member);
-                self.last_choice = Some(AppliedChoice { entry: index, member });
+                self.last_choice = Some(AppliedChoice { entry: index, member, was_refuted });
             }
             ComparisonEntry::Begin { .. }
             | ComparisonEntry::Digest { .. }

@@ -54,8 +54,10 @@ impl Node {
     /// Acts on a choice that has been applied, and proposes one that waits.
     pub(crate) fn advance_choices(&mut self, moment: Moment, actions: &mut Vec<Action>) {
         let me = self.raft.id();
-        let chosen_at = self.tally().last_choice.filter(|it| it.member == me).map(|it| it.entry);
-        if self.comparer.verdict().replay_mismatch.is_some_and(|at| chosen_at > Some(at)) {
+        let choice = self.tally().last_choice.filter(|it| it.member == me);
+        let chosen_at = choice.map(|it| it.entry);
+        let accepted_at = choice.filter(|it| it.was_refuted).map(|it| it.entry);
+        if self.comparer.verdict().replay_mismatch.is_some_and(|at| accepted_at > Some(at)) {
             self.comparer.accept_replay();
         }
         if self.choices.is_empty() {

@@ -10,6 +10,7 @@ use driftless_codec::frame::RepairReply;
 use driftless_codec::{Entry, PeerFrame};
 use driftless_log::SnapshotMeta;
 use driftless_raft::{Index, Moment, NodeId, Position, Term, Time};
+use std::collections::BTreeSet;
 
 /// The maximum number of entries in one reply, and the approximate maximum size of their payloads.
 const REPAIR_ENTRIES_MAX: u64 = 4096;
@@ -47,10 +48,7 @@ impl Node {
                 }
             }
             Some(RepairRequest::Snapshot { least, replicas }) => {
-                let has_state =
-                    |id: &NodeId| !self.raft.membership().is_witness(*id) && !self.differs(*id);
-                let reached = self.peers.reached().keys().copied();
-                let senders = replicas.unwrap_or_else(|| reached.filter(has_state).collect());
+                let senders = replicas.unwrap_or_else(|| self.senders_of_state());
                 if let Some(peer) = self.storage.repair.next_sender(&senders) {
                     self.storage.repair.defer_request(now, self.options.raft.snapshot_stall_us);
                     let term = self.raft.term();
@@ -58,6 +56,16 @@ impl Node {
                 }
             }
         }
+    }
+
+    /// The peers to ask for their state. This member applies nothing meanwhile, so it does not learn that a diverged peer was
+    /// repaired. A peer that still differs refuses.
+    fn senders_of_state(&self) -> BTreeSet<NodeId> {
+        let reached = self.peers.reached().keys().copied();
+        let with_data = reached.filter(|id| !self.raft.membership().is_witness(*id));
+        let (differing, others): (BTreeSet<_>, BTreeSet<_>) =
+            with_data.partition(|id| self.differs(*id));
+        if others.is_empty() { differing } else { others }
     }
 
     /// Handles a request of `peer` for entries that are damaged on its disk.
