@@ -45,7 +45,7 @@ fn migrate(
             Ok(result) => return Ok(writer.commit().map(|()| result)?),
             // The member needs the space of this copy if its disk is full, so only an error of the data is worth a second attempt.
             Err(why) if matches!(writer.sql.trouble(), Some(Trouble::Data(_))) => {
-                writer.abort(why)?
+                writer.abort(why)?;
             }
             Err(why) => return Err(why.into()),
         }

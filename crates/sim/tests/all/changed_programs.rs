@@ -1,6 +1,7 @@
 //! Members whose states and replays are changed, and members that stop gracefully.
 
-use crate::support::{Clients, Machine, print_if_alone, seeds};
+use crate::chosen_seeds::{print_if_alone, seeds};
+use crate::support::{Clients, Machine};
 use bytes::Bytes;
 use driftless_sim::node::machine::{Batch, Durable, RestoreError, Snapshot, StateMachine};
 use driftless_sim::node::raft::NodeId;

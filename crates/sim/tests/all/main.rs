@@ -3,6 +3,7 @@
 
 mod allowances;
 mod changed_programs;
+mod chosen_seeds;
 mod distance;
 mod drawn;
 mod hosts;

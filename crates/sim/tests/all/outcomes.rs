@@ -1,6 +1,6 @@
 //! Confirmed outcomes: one member computes differently, and clients lose nothing that they have seen.
 
-use crate::support::{print_if_alone, seeds};
+use crate::chosen_seeds::{print_if_alone, seeds};
 use bytes::Bytes;
 use driftless_sim::internal::{Unrelated, typed_world};
 use driftless_sim::node::machine::StateMachine;

@@ -8,7 +8,6 @@ use driftless_sim::random::Random;
 use driftless_sim::register::{Access, Registers, Seen, Verb};
 use driftless_sim::{Ask, Request, Workload};
 use std::io::Read;
-use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 /// Number of registers.
@@ -164,17 +163,4 @@ impl Workload<Machine> for Clients {
     fn last_reads(&self) -> Vec<Access<usize, u64>> {
         (0..KEYS).map(|key| Access { key, verb: Verb::Read }).collect()
     }
-}
-
-pub(crate) fn print_if_alone(line: &str, seeds: &Range<u64>) {
-    if seeds.end - seeds.start == 1 {
-        println!("{line}");
-    }
-}
-
-/// `DRIFTLESS_TEST_SEEDS=FIRST..UNTIL` chooses other seeds. A single seed prints its events.
-pub(crate) fn seeds(usual: Range<u64>) -> Range<u64> {
-    let Ok(chosen) = std::env::var("DRIFTLESS_TEST_SEEDS") else { return usual };
-    let (first, until) = chosen.split_once("..").unwrap();
-    first.parse().unwrap()..until.parse().unwrap()
 }
