@@ -26,7 +26,7 @@ pub(crate) struct Turns {
     repeat_at: Time,
     /// Whether this member may begin the snapshot for which it waits.
     is_granted: bool,
-    /// Whether its last snapshot took longer than the agreement on a turn.
+    /// Whether its last or its current snapshot has taken longer than the agreement on a turn.
     was_slow: bool,
     /// Whether the peers know of the claim.
     is_announced: bool,
@@ -79,6 +79,9 @@ impl Turns {
     /// Sets the state of this member. Returns whether its turn begins now.
     pub(crate) fn update(&mut self, now: Time, own: SnapshotClaim, voters: &NodeSet) -> bool {
         let lasted_us = now.since(self.since);
+        // The peers must learn of a first snapshot that is slow, and the next one may follow it at once.
+        self.was_slow |=
+            self.own == SnapshotClaim::Saving && lasted_us > self.heartbeat_interval_us;
         if own != self.own {
             if self.own == SnapshotClaim::Saving {
                 self.was_slow = lasted_us > self.heartbeat_interval_us;
@@ -138,6 +141,17 @@ mod tests {
             }
             turns.update(now, SnapshotClaim::Waiting(Index(0)), &voters)
         })
+    }
+
+    #[test]
+    fn a_first_snapshot_counts_as_slow_before_it_ends() {
+        let voters = NodeSet::from_iter([1, 2, 3].map(NodeId));
+        let mut turns = Turns::new(&Config::new(NodeId(1)));
+        let is_slow = [0, 1, SECOND_US].map(|now| {
+            turns.update(Time(now), SnapshotClaim::Saving, &voters);
+            turns.was_slow()
+        });
+        assert_eq!(is_slow, [false, false, true]);
     }
 
     #[test]
