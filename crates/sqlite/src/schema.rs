@@ -8,7 +8,7 @@ use crate::program::{Program, is_call_in_schema};
 use crate::reset::{numbered_columns, rename_random_columns, reset};
 use crate::sql::Sql;
 use crate::tokens::is_same_sql;
-use crate::trouble::Trouble;
+use crate::trouble::{DataError, Trouble};
 use driftless_typed::MemberError;
 use driftless_typed::{Behaviour, Conditions, next_random};
 use rusqlite::config::DbConfig::SQLITE_DBCONFIG_ENABLE_FKEY;
@@ -67,11 +67,11 @@ pub(crate) fn migrate(
     program: Program,
     texts: &[&str],
     mut conditions: Conditions,
-) -> Result<(), String> {
+) -> Result<(), DataError> {
     for (next, text) in (sql.version.map_or(0, |done| done + 1)..).zip(texts) {
         conditions.seed = next_random(&mut conditions.seed);
         run_migration(sql, program, (next, text), conditions)
-            .map_err(|why| failed_migration(next, &why.to_string()))?;
+            .map_err(|why| DataError(failed_migration(next, &why.to_string())))?;
         sql.version = Some(next);
     }
     Ok(())
@@ -159,7 +159,7 @@ pub(crate) fn rehearse(program: Program) -> Result<Sql, MemberError> {
 
     for (version, text) in (0..).zip(program.schema) {
         migrate(&mut sql, program, &[text], Conditions::default())
-            .map_err(|why| needs_correction(&why))?;
+            .map_err(|DataError(why)| needs_correction(&why))?;
         let check = |connection: &Connection| {
             program.check_calls_in_schema(connection)?;
             Ok(math::check_indexes(connection))

@@ -215,7 +215,7 @@ impl Writer {
         self.batch.step = Some(conditions.step);
         if let Err(why) = schema::migrate(&mut self.sql, self.program, texts, conditions) {
             // An earlier trouble stays, so that a failure of this machine is no outcome.
-            self.sql.remember(Trouble::Data(DataError(why)));
+            self.sql.remember(Trouble::Data(why));
         }
         check(&self.sql, &self.files)?;
 

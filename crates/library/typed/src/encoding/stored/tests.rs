@@ -2,7 +2,7 @@
 #![expect(clippy::disallowed_types, reason = "applications have hash maps")]
 
 use super::{Source, decode_command, decode_stored, encode_state};
-use crate::encoding::{decode_strictly, encode};
+use crate::encoding::{decode_strictly, encode, summarize};
 use bytes::Bytes;
 use fastrand::Rng;
 use serde::de::DeserializeOwned;
@@ -150,7 +150,8 @@ struct Program {
 
 fn stored<T: Item>(state: &State<T>, dropped: &[&str]) -> Stored {
     let mut bytes = Vec::new();
-    encode_state(state, dropped, &mut bytes).unwrap();
+    let summary = encode_state(state, dropped, &mut bytes).unwrap();
+    assert_eq!(Ok(summary), summarize(state));
     Stored { bytes, facts: state.facts() }
 }
 
